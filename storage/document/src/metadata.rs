@@ -28,6 +28,9 @@ const NAMES: [&str; 11] = [
     "searchSequenceToken",
 ];
 
+/// Stages whose rows are new ones, without metadata.
+const SUMMARIZING: [&str; 6] = ["$bucket", "$bucketAuto", "$count", "$facet", "$group", "$sortByCount"];
+
 impl Metadata {
     pub(crate) const TEXT_SCORE: Self = Self(1);
     pub(crate) const DISTANCE: Self = Self(2);
@@ -61,13 +64,39 @@ impl Metadata {
             ("$meta", _) => Self::parse(value).unwrap_or_default(),
             // Their pipelines have rows of their own.
             ("$lookup", Bson::Document(lookup)) => lookup.get("let").map_or(Self(0), Self::used_in),
-            ("$literal" | "$unionWith", _) => Self(0),
+            ("$literal" | "$unionWith" | "$rankFusion" | "$scoreFusion", _) => Self(0),
             _ => Self::used_in(value),
         };
         specification.iter().map(of_field).fold(Self(0), Self::bitor)
     }
 
-    fn used_in(value: &Bson) -> Self {
+    /// What `stages` ask of the rows that enter them: all that they use, except what an earlier `$score` among them provides.
+    pub(crate) fn needed_by<'s>(stages: impl IntoIterator<Item = &'s Document>) -> Self {
+        let mut needed = Self(0);
+        let mut provided = Self(0);
+        for stage in stages {
+            let used = match stage.get_document("$facet") {
+                Ok(facet) => {
+                    let pipelines = facet.values().filter_map(Bson::as_array);
+                    let of_pipeline =
+                        |stages: &Vec<Bson>| Self::needed_by(stages.iter().filter_map(Bson::as_document));
+                    pipelines.map(of_pipeline).fold(Self(0), Self::bitor)
+                }
+                Err(_) => Self::used_by(stage),
+            };
+            needed.0 |= used.0 & !provided.0;
+            if let Ok(score) = stage.get_document("$score") {
+                let has_details = score.get("scoreDetails") == Some(&Bson::Boolean(true));
+                provided = provided | Self::SCORE | if has_details { Self::SCORE_DETAILS } else { Self(0) };
+            } else if stage.keys().any(|name| SUMMARIZING.contains(&name.as_str())) {
+                provided = Self(0);
+            }
+        }
+        needed
+    }
+
+    /// What an expression asks for.
+    pub(crate) fn used_in(value: &Bson) -> Self {
         match value {
             Bson::Document(fields) => Self::used_by(fields),
             Bson::Array(elements) => elements.iter().map(Self::used_in).fold(Self(0), Self::bitor),

@@ -34,6 +34,29 @@ const TYPES: &[(&str, &[(&str, Type)])] = &[
     ("$lookup", &[("as", Text), ("foreignField", Text), ("let", Object), ("localField", Text)]),
     ("$merge", &[("into.coll", Text), ("into.db", Text), ("let", Object), ("whenNotMatched", Text)]),
     ("$out", &[("coll", Text), ("db", Text), ("timeseries", Object)]),
+    (
+        "$rankFusion",
+        &[
+            ("input", Object),
+            ("input.pipelines", Object),
+            ("combination", Object),
+            ("combination.weights", Object),
+            ("scoreDetails", Flag),
+        ],
+    ),
+    ("$score", &[("normalization", Text), ("weight", Number), ("scoreDetails", Flag)]),
+    (
+        "$scoreFusion",
+        &[
+            ("input", Object),
+            ("input.pipelines", Object),
+            ("input.normalization", Text),
+            ("combination", Object),
+            ("combination.weights", Object),
+            ("combination.method", Text),
+            ("scoreDetails", Flag),
+        ],
+    ),
     ("$setWindowFields", &[("output", Object), ("sortBy", Object)]),
     ("$unionWith", &[("coll", Text)]),
 ];

@@ -67,6 +67,13 @@ pub trait Host: Clone + Send + 'static {
     /// Those of the store, which is damaged if there is none.
     fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, Self::Error>;
 
+    /// Whether no two documents of `collection` can have the same `_id`.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store.
+    fn has_unique_ids(&self, collection: &str) -> Result<bool, Self::Error>;
+
     /// An index of `collection` that starts with the ascending values at `field` under `collation`, and has one entry for each
     /// value that a document has there.
     ///

@@ -23,6 +23,7 @@
 //! | `stages/` | one file or more for each stage |
 //! | `sink` | the keys of sorts and groups, computed by any thread |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
+//! | `scoring/` | `$score`, `$rankFusion` and `$scoreFusion` |
 //! | `join/` | the documents of another collection |
 //! | `views` | the pipelines behind the names of views |
 //! | `events` | the stages after `$changeStream` |
@@ -48,6 +49,7 @@ mod plain_path;
 mod preparation;
 mod random;
 mod record;
+mod scoring;
 mod search_stage;
 mod shortcuts;
 mod sink;
@@ -80,6 +82,8 @@ use late_fetch::{Fetching, LateFetch};
 use memory::Memory;
 use operator::Operator;
 use parse::{Nested, Written};
+pub(crate) use scoring::is_fusion;
+use scoring::{Fusing, Fusion};
 use source::Source;
 use stages::{Faceting, Match, PipelineKind, Sorting, Stage};
 
@@ -134,8 +138,9 @@ impl Pipeline {
 
     /// The kinds of metadata that its rows can have.
     fn available_metadata(&self) -> Metadata {
-        match (self.search_stage(), self.first_stage()) {
-            (Some(search), _) => search.scores(),
+        match (&self.source, self.first_stage()) {
+            (Source::Search(search), _) => search.scores(),
+            (Source::Fusion(fusion), _) => fusion.available_metadata(),
             (_, Some(Stage::GeoNear(_))) => Metadata::DISTANCE | Metadata::POINT,
             _ => self.leading.filter.available_metadata(),
         }
@@ -171,8 +176,9 @@ impl Pipeline {
         depth: usize,
     ) -> Result<Self, DocumentError> {
         let mut parsed = parse::parse(stages, known, variables, place, depth)?;
-        let metadata = stages.iter().map(Metadata::used_by).fold(Metadata::default(), |all, used| all | used);
-        want_of_unions(&mut parsed.stages, metadata);
+        let used = stages.iter().map(Metadata::used_by).fold(Metadata::default(), |all, used| all | used);
+        want_of_unions(&mut parsed.stages, used);
+        let metadata = Metadata::needed_by(stages);
         let mut pipeline = Self {
             source: parsed.source,
             leading: Leading { metadata, ..Leading::everything(variables)? },
@@ -197,7 +203,7 @@ impl Pipeline {
         // The rows of a facet and of `$documents` don't come from a collection.
         if place != PipelineKind::Facet && self.reads_collection() {
             self.take_leading(&mut stages);
-        } else if self.search_stage().is_some() {
+        } else if matches!(self.source, Source::Search(_) | Source::Fusion(_)) {
             // Filters remain stages: within a search, they would change which rows are the best.
             self.leading.rows = optimizer::first_rows(&stages);
         }
@@ -223,6 +229,9 @@ impl Pipeline {
     fn narrow(&mut self, wanted: UsedFields) {
         let mut needed = optimizer::narrow(&mut self.stages, wanted);
         needed.add_sort(&self.leading.sort);
+        if let Source::Fusion(fusion) = &mut self.source {
+            Arc::make_mut(fusion).narrow(&needed);
+        }
         self.leading.fields = needed.into_paths();
         self.late = LateFetch::plan(&self.leading, &self.stages).map(Arc::new);
     }
@@ -291,11 +300,8 @@ impl Pipeline {
 
     /// The remaining stages after a store has executed [`Pipeline::leading`], for explanations.
     pub fn later_stages(&self) -> Vec<Document> {
-        self.stages
-            .iter()
-            .filter(|written| !matches!(written.stage, Stage::Prune(_)))
-            .map(Written::to_document)
-            .collect()
+        let stages = self.stages.iter().filter(|written| !matches!(written.stage, Stage::Prune(_)));
+        self.fusion().map(Fusion::to_document).into_iter().chain(stages.map(Written::to_document)).collect()
     }
 
     /// The target of the rows, if the pipeline ends with `$out` or `$merge`.
@@ -312,6 +318,18 @@ impl Pipeline {
     pub fn search_stage(&self) -> Option<&SearchStage> {
         match &self.source {
             Source::Search(stage) => Some(stage),
+            _ => None,
+        }
+    }
+
+    /// The search stage that runs first: its own, or that of the first input of its fusion.
+    pub fn first_search(&self) -> Option<&SearchStage> {
+        self.search_stage().or_else(|| self.fusion()?.first_search())
+    }
+
+    fn fusion(&self) -> Option<&Fusion> {
+        match &self.source {
+            Source::Fusion(fusion) => Some(fusion),
             _ => None,
         }
     }
@@ -345,6 +363,7 @@ impl Pipeline {
     /// The number of stages that can use much memory at the same time.
     fn holders(&self) -> usize {
         usize::from(!self.leading.sort.is_empty())
+            + self.fusion().map_or(0, Fusion::holders)
             + self.stages.iter().map(|written| written.stage.holders()).sum::<usize>()
     }
 
@@ -404,6 +423,10 @@ impl Pipeline {
                     Feed::Rows(scan.rows, Preparation::new(fields, first, variables))
                 })
             }
+            Source::Fusion(fusion) => {
+                operators.push(Box::new(Fusing::new(fusion.clone(), collection, filter, &self.leading)));
+                Feed::Documents(Vec::new().into_iter())
+            }
             other => {
                 if let Some(filter) = filter {
                     operators.push(Box::new(Arc::new(Match::from(filter))));
@@ -426,7 +449,7 @@ impl Pipeline {
                     Source::Documents(documents) => {
                         Feed::Documents(source::documents(documents, variables)?.into_iter())
                     }
-                    Source::Collection => Feed::Documents(Vec::new().into_iter()),
+                    Source::Collection | Source::Fusion(_) => Feed::Documents(Vec::new().into_iter()),
                 }
             }
         };

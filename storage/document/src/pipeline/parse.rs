@@ -7,6 +7,7 @@ use bson::{Bson, Document};
 use super::{
     SearchStage, argument_types, events,
     output::{MergeStage, Output, parse_out},
+    scoring::{Fusion, is_fusion},
     source::Source,
     stages::{PipelineKind, Scope, Stage},
 };
@@ -84,6 +85,10 @@ pub(super) fn parse(
         let argument = &*argument_types::checked(name, argument)?;
         match name.as_str() {
             _ if is_source(name) => parsed.source = Source::parse(name, argument, variables)?,
+            _ if is_fusion(name) => {
+                let fusion = Fusion::parse(name, argument, place, &Scope { variables, depth, index })?;
+                parsed.source = Source::Fusion(Arc::new(fusion));
+            }
             "$out" => parsed.output = Some(Output::Replace(parse_out(argument)?)),
             "$merge" => parsed.output = Some(Output::Merge(MergeStage::parse(argument, variables)?)),
             "$facet" | "$lookup" | "$unionWith" => {
@@ -139,7 +144,12 @@ fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> R
     let wrong = |code, text: String| Err(DocumentError::location(code, text));
     match place {
         PipelineKind::Facet
-            if writes || begins || streams || splits || matches!(name, "$facet" | "$geoNear") =>
+            if writes
+                || begins
+                || streams
+                || splits
+                || is_fusion(name)
+                || matches!(name, "$facet" | "$geoNear") =>
         {
             wrong(40600, format!("{name} is not allowed to be used within a $facet stage"))
         }
@@ -158,6 +168,9 @@ fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> R
         _ if splits => Err(events::split_without_stream()),
         _ if (begins || streams) && (index > 0 || place == PipelineKind::Events) => {
             wrong(40602, format!("{name} is only valid as the first stage in a pipeline"))
+        }
+        _ if is_fusion(name) && (index > 0 || place == PipelineKind::Events) => {
+            wrong(10170100, format!("{name} is only valid as the first stage in a pipeline"))
         }
         _ if name == "$geoNear" && index > 0 => {
             wrong(40603, format!("{name} is only valid as the first stage in a pipeline"))

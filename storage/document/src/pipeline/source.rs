@@ -1,8 +1,10 @@
 //! The source of a pipeline's rows.
 
+use std::sync::Arc;
+
 use bson::{Bson, Document};
 
-use super::SearchStage;
+use super::{SearchStage, scoring::Fusion};
 use crate::{DocumentError, Variables, compare::type_name, expression::Expression};
 
 /// The source of a pipeline's rows.
@@ -16,6 +18,8 @@ pub(super) enum Source {
     Statistics(String, Document),
     /// A search index.
     Search(SearchStage),
+    /// Several pipelines over the collection.
+    Fusion(Arc<Fusion>),
 }
 
 impl Source {

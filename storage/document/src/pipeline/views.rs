@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bson::{Bson, Document};
 
+use super::is_fusion;
 use crate::ErrorCode;
 use crate::{
     Collation, DocumentError, MAX_DOCUMENT_BYTES, Metadata, SearchStage, decode::measure,
@@ -115,9 +116,10 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
     fn read<'s>(&mut self, name: &str, stages: impl IntoIterator<Item = &'s Document>) -> Result<(), E> {
         self.name(name)?;
         let mut stages = stages.into_iter().peekable();
-        let search = stages.peek().and_then(|first| first.keys().find(|stage| SearchStage::is_named(stage)));
+        let needs_collection = |stage: &&String| SearchStage::is_named(stage) || is_fusion(stage);
+        let search = stages.peek().and_then(|first| first.keys().find(needs_collection));
         if let Some((stage, view)) = search.zip(self.views.get(name)) {
-            // A search index has the fields that the view hides.
+            // A search index has the fields that the view hides, and a fusion needs the `_id`s that it may remove.
             let message =
                 format!("{stage} can't read the view '{name}': run it on the collection '{}'", view.source);
             return Err(DocumentError::new(ErrorCode::CommandNotSupportedOnView, message).into());
@@ -154,6 +156,10 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
             DocumentError::location(165, format!("views can be nested {MAX_VIEW_DEPTH} deep"))
         } else if self.bytes > MAX_DOCUMENT_BYTES {
             DocumentError::location(195, "the pipelines of the views exceed 16 MiB together")
+        } else if let Some(stage) =
+            view.stages.iter().flat_map(Document::keys).find(|stage| is_fusion(stage) || *stage == "$score")
+        {
+            DocumentError::new(ErrorCode::OptionNotSupportedOnView, format!("a view can't have {stage}"))
         } else if !view.collation.has_options_of(self.collation) {
             DocumentError::new(
                 ErrorCode::OptionNotSupportedOnView,

@@ -91,15 +91,24 @@ impl Host for MemoryHost {
     }
 
     fn example(&self, collection: &str, take: Take<'_, Self>) -> Result<(), DocumentError> {
-        let (documents, mut ids) =
-            (self.collections.get(collection).map_or(&[][..], Vec::as_slice), BTreeSet::new());
+        let documents = self.collections.get(collection).map_or(&[][..], Vec::as_slice);
         // Its indexes leave out the `_id`.
-        let is_fetchable = !self.sorts && documents.iter().all(|document| ids.insert(id_key(document)));
+        let is_fetchable = !self.sorts && self.has_unique_ids(collection)?;
         documents.first().filter(|_| is_fetchable).map_or(Ok(()), |first| take(&encoded(first)?).map(drop))
     }
 
     fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, DocumentError> {
         encoded(self.collections[collection].iter().find(|document| id_key(document) == id).unwrap())
+    }
+
+    fn has_unique_ids(&self, collection: &str) -> Result<bool, DocumentError> {
+        let mut ids = BTreeSet::new();
+        Ok(self
+            .collections
+            .get(collection)
+            .into_iter()
+            .flatten()
+            .all(|document| ids.insert(id_key(document))))
     }
 
     fn lend(

@@ -103,6 +103,7 @@ fn fields_of<'a>(stage: &str, argument: &'a Bson, code: i32) -> Result<&'a Docum
 /// Whether aggregations support a stage with this name, for a more precise error message.
 fn is_stage(name: &str) -> bool {
     crate::SearchStage::is_named(name)
+        || crate::pipeline::is_fusion(name)
         || matches!(
             name,
             "$bucket"
@@ -124,6 +125,7 @@ fn is_stage(name: &str) -> bool {
                 | "$out"
                 | "$redact"
                 | "$sample"
+                | "$score"
                 | "$setWindowFields"
                 | "$skip"
                 | "$sort"

@@ -63,7 +63,7 @@ impl Queries {
 /// Those of the stages; `InvalidNamespace` if it lacks a collection, or has one that it must not have.
 pub(super) fn parse(query: &AggregateQuery) -> Result<Pipeline, DocumentError> {
     let pipeline = Pipeline::parse(&query.pipeline, &query.variables)?;
-    if let Some(stage) = pipeline.search_stage().filter(|_| query.hint.is_some()) {
+    if let Some(stage) = pipeline.first_search().filter(|_| query.hint.is_some()) {
         let message = format!("{} can't have a hint: name its index in the stage", stage.name);
         return Err(DocumentError::bad_value(message));
     }

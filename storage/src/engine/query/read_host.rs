@@ -165,6 +165,11 @@ impl Host for ReadHost {
         view.value(id)?.ok_or_else(|| view.without_document())
     }
 
+    fn has_unique_ids(&self, collection: &str) -> Result<bool, StorageError> {
+        let record = self.database.collection(collection)?;
+        Ok(record.is_none_or(|record| record.kind() != CollectionKind::TimeSeries))
+    }
+
     fn lend(
         rows: &mut HostRows,
         preparation: &Preparation,

@@ -73,7 +73,9 @@ impl SubPipeline {
         };
         let stages = pipeline.map(|pipeline| stages(name, pipeline)).transpose()?.unwrap_or_default();
         let pipeline = Pipeline::parse_within(&stages, variables, place, scope.depth + 1)?;
-        if collection.is_none() && (pipeline.reads_collection() || pipeline.search_stage().is_some()) {
+        let needs_collection =
+            pipeline.reads_collection() || pipeline.search_stage().is_some() || pipeline.fusion().is_some();
+        if collection.is_none() && needs_collection {
             return Err(DocumentError::failed_to_parse(format!(
                 "{name} must specify a collection unless its pipeline starts with $documents"
             )));

@@ -97,7 +97,7 @@ fn before(written: &mut Written, mut used: UsedFields) -> UsedFields {
             // A field that is set takes the position of the present one, and keeps the other fields of its parents.
             unwind.index.iter().for_each(|index| used.add_path(first_name(index.text())));
         }
-        Stage::AddFields(_) | Stage::WindowFields(_) => used.add_expression(argument),
+        Stage::AddFields(_) | Stage::WindowFields(_) | Stage::Score(_) => used.add_expression(argument),
         Stage::Project(_) => {
             if let Some(fields) = options.filter(|fields| includes(fields)) {
                 used = sources(fields, &used);

@@ -32,6 +32,7 @@ use crate::{
         context::Context,
         operator::{Flow, Operator, Transform},
         parse::Written,
+        scoring::{Score, Scoring},
     },
     raw::Row,
 };
@@ -62,6 +63,7 @@ pub(in crate::pipeline) enum Stage {
     Facet(Arc<Facet>),
     WindowFields(Arc<WindowFields>),
     Densify(Arc<Densify>),
+    Score(Arc<Score>),
 }
 
 /// Stages that MongoDB supports and Coffer doesn't.
@@ -115,6 +117,7 @@ impl Stage {
             "$facet" => Self::Facet(Arc::new(Facet::parse(argument, scope)?)),
             "$setWindowFields" => Self::WindowFields(Arc::new(WindowFields::parse(argument, scope)?)),
             "$densify" => Self::Densify(Arc::new(Densify::parse(argument)?)),
+            "$score" => Self::Score(Arc::new(Score::parse(argument, scope.variables)?)),
             // The caller opens streams itself where it can. Frameworks fall back to polling on this code.
             "$changeStream" => {
                 return Err(DocumentError::location(
@@ -238,6 +241,7 @@ impl Stage {
             Self::Facet(stage) => Box::new(Faceting::new(stage.clone(), None, context)),
             Self::WindowFields(stage) => Box::new(Windowing::new(stage.clone(), context)),
             Self::Densify(stage) => Box::new(Densifying::new(stage.clone(), context)),
+            Self::Score(stage) => Box::new(Scoring::new(stage.clone(), context)),
         }
     }
 
@@ -248,6 +252,7 @@ impl Stage {
             // The sorted rows, and the current partition.
             Self::WindowFields(_) => 2,
             Self::Lookup(stage) => stage.holders(),
+            Self::Score(stage) => usize::from(stage.buffers()),
             // A table of documents.
             Self::GraphLookup(_) => 1,
             Self::UnionWith(stage) => stage.other.holders(),
@@ -267,6 +272,7 @@ impl Stage {
                 | Self::Skip(_)
                 | Self::Sort(..)
                 | Self::Sample(..)
+                | Self::Score(_)
         )
     }
 }

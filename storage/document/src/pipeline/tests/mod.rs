@@ -13,6 +13,7 @@ mod optimizer;
 mod output;
 mod random;
 mod rows;
+mod scoring;
 mod search_stages;
 mod specifications;
 mod spill;
