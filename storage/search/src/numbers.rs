@@ -27,10 +27,11 @@ impl NumberSet {
         (!self.is_complement).then_some(&self.numbers)
     }
 
-    /// Whether it may have a member from `first` to `last`.
-    pub fn may_meet(&self, first: Number, last: Number) -> bool {
-        let next = self.numbers.partition_point(|number| *number < first);
-        self.is_complement || self.numbers.get(next).is_some_and(|number| *number <= last)
+    /// Its members from `first` to `last`, unless it is a complement.
+    pub fn members_within(&self, first: Number, last: Number) -> Option<&[Number]> {
+        let all = self.members()?;
+        let rest = &all[all.partition_point(|number| *number < first)..];
+        Some(&rest[..rest.partition_point(|number| *number <= last)])
     }
 
     pub fn complement(self) -> Self {

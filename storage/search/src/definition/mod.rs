@@ -5,10 +5,10 @@ mod vectors;
 
 use std::collections::BTreeMap;
 
-use bson::Document;
+use bson::{Bson, Document};
 use coffer_document::DocumentError;
 
-use crate::{analyzer::Analyzer, value::ValueType, vector::Similarity};
+use crate::{analyzer::Analyzer, options::as_number, value::ValueType, vector::Similarity};
 
 /// Which stage an index serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +113,14 @@ impl Definition {
         parsed.map_err(|error| DocumentError::bad_value(error.message))
     }
 
+    /// Whether two definitions differ at most in the order of fields and in the types of numbers, as drivers and JSON files change them.
+    pub fn are_same(first: &Document, second: &Document) -> bool {
+        first.len() == second.len()
+            && first
+                .iter()
+                .all(|(name, value)| second.get(name).is_some_and(|other| are_same_values(value, other)))
+    }
+
     /// Which stage it serves.
     pub fn kind(&self) -> IndexKind {
         self.kind
@@ -134,6 +142,17 @@ impl Definition {
     /// The rules for a dotted path, if it is indexed.
     pub(crate) fn mapping(&self, path: &str) -> Option<&Mapping> {
         path.split('.').try_fold(&self.root, |parent, name| self.child(parent, name))
+    }
+}
+
+fn are_same_values(first: &Bson, second: &Bson) -> bool {
+    match (first, second) {
+        (Bson::Document(first), Bson::Document(second)) => Definition::are_same(first, second),
+        (Bson::Array(first), Bson::Array(second)) => {
+            first.len() == second.len()
+                && first.iter().zip(second).all(|(own, other)| are_same_values(own, other))
+        }
+        _ => first == second || as_number(first).is_some_and(|number| as_number(second) == Some(number)),
     }
 }
 

@@ -23,7 +23,7 @@ struct Defaults {
 pub fn parse(definition: &Document) -> Parsed<Definition> {
     if definition.contains_key("fields") && !definition.contains_key("mappings") {
         return Err(invalid_query(
-            "a definition with \"fields\" is for vectors: give the index the type vectorSearch",
+            "Attribute mappings missing: a definition with \"fields\" is for vectors, so give the index the type vectorSearch",
         ));
     }
     let known =

@@ -15,13 +15,21 @@ use super::{
     rotation::{padded, rotated},
 };
 use crate::{
-    Number,
+    Hit, Number,
     definition::VectorField,
     error::{Result, SearchError},
+    numbers::NumberSet,
+    ranking::Best,
 };
 
 /// A vector that is this many times as far from the mean as the median one, squared, doesn't count for the mean.
 const OUTLIER: f32 = 16.0;
+
+/// Estimating one vector by itself costs about as much as this many in a whole block.
+const SINGLE_COST: usize = 12;
+
+/// So many estimates are compared with the worst candidate together.
+const GROUP: usize = 32;
 
 /// A stored block.
 pub struct Block<'a> {
@@ -118,21 +126,57 @@ impl<'a> Block<'a> {
         Ok(encode(&mean, &Vec::from_iter(codes), 0))
     }
 
-    /// How close each vector is to a rotated query: the first result plus its place in the second. For distances, it is half the negative square.
-    pub(super) fn estimate<'s>(
+    /// Offers how close each of its `passing` vectors probably is to a rotated query. For distances, that is half the negative square.
+    pub(super) fn offer_estimates(
         &self,
         field: &VectorField,
         query: &[f32],
-        scratch: &'s mut Scratch,
-    ) -> (f32, &'s [f32]) {
+        passing: &NumberSet,
+        scratch: &mut Scratch,
+        best: &mut Best,
+    ) {
+        let members = passing.members_within(self.number(0), self.number(self.count() - 1));
+        if members.is_some_and(<[_]>::is_empty) {
+            return;
+        }
         let squared_distance = kernels::squared_distance(self.mean, query);
         scratch.query.set(self.mean, query, squared_distance);
-        scratch.query.estimate(self.codes, self.offsets, self.scales, &mut scratch.estimates);
         let base = match field.similarity {
             Similarity::Euclidean => -squared_distance / 2.0,
             Similarity::Cosine | Similarity::DotProduct => kernels::dot(self.mean, query),
         };
-        (base, &scratch.estimates)
+        if let Some(few) = members.filter(|all| all.len() * SINGLE_COST <= self.count()) {
+            for (number, place) in few.iter().filter_map(|number| Some((*number, self.place_of(*number)?))) {
+                let estimate = scratch.query.estimate_one(self.codes, self.offsets, self.scales, place);
+                best.offer(Hit { score: base + estimate, number });
+            }
+            return;
+        }
+        scratch.query.estimate(self.codes, self.offsets, self.scales, &mut scratch.estimates);
+        let passes = |number| {
+            members.map_or_else(|| passing.contains(number), |all| all.binary_search(&number).is_ok())
+        };
+        for (group, estimates) in scratch.estimates.chunks(GROUP).enumerate() {
+            let threshold = best.threshold();
+            // Nearly all groups have no candidate. This loop has no branch, so it is vectorized.
+            if !estimates.iter().fold(false, |found, estimate| found | (base + estimate >= threshold)) {
+                continue;
+            }
+            for (place, estimate) in (group * GROUP..).zip(estimates) {
+                if base + estimate >= threshold && passes(self.number(place)) {
+                    best.offer(Hit { score: base + estimate, number: self.number(place) });
+                }
+            }
+        }
+    }
+
+    fn place_of(&self, number: Number) -> Option<usize> {
+        // Most blocks have consecutive numbers.
+        let guess = (number - self.number(0)) as usize;
+        if self.numbers.get(guess) == Some(&number.to_le_bytes()) {
+            return Some(guess);
+        }
+        self.numbers.binary_search_by_key(&number, |own| Number::from_le_bytes(*own)).ok()
     }
 }
 

@@ -109,6 +109,34 @@ impl RoundedQuery {
         out.resize(offsets.len(), 0.0);
         estimate(self, codes, offsets, scales, out);
     }
+
+    /// The same result for the vector at `place` alone.
+    pub fn estimate_one(
+        &self,
+        codes: &[[u8; 8]],
+        offsets: &[Encoded],
+        scales: &[Encoded],
+        place: usize,
+    ) -> f32 {
+        let words = codes[place..].iter().step_by(offsets.len());
+        let distance = words.zip(&self.planes).map(|(word, planes)| weighted_distance(*word, planes)).sum();
+        self.product(distance, offsets[place], scales[place])
+    }
+
+    #[inline(always)]
+    fn product(&self, distance: u64, offset: Encoded, scale: Encoded) -> f32 {
+        let all_agree = MIDDLE * (64 * self.planes.len()) as f32;
+        let product = self.step * (all_agree - distance as i32 as f32);
+        f32::from_le_bytes(offset) + f32::from_le_bytes(scale) * product
+    }
+}
+
+/// How many signs of a word differ from the bits of each plane, weighted by the value of those bits.
+#[inline(always)]
+fn weighted_distance(word: [u8; 8], [low, middle, high]: &[u64; QUERY_BITS]) -> u64 {
+    let differing = |plane: &u64| u64::from((u64::from_le_bytes(word) ^ plane).count_ones());
+    // Nothing wraps. Checks for it would keep a loop from being vectorized.
+    differing(low).wrapping_add(differing(middle) << 1).wrapping_add(differing(high) << 2)
 }
 
 /// Returns the product of the difference with its levels.
@@ -127,7 +155,9 @@ fn round(mean: &[Encoded], query: &[f32], inverse_step: f32, planes: &mut [[u64;
             levels[place] = rounded.to_bits() as u8;
             products[place] += difference * (rounded - ROUNDER - MIDDLE);
         }
-        *planes = std::array::from_fn(|shift| gather_bits(&levels, shift));
+        for (shift, plane) in planes.iter_mut().enumerate() {
+            *plane = gather_bits(&levels, shift);
+        }
     }
     sum(&products, &products, |product, _| product)
 }
@@ -142,25 +172,18 @@ fn estimate(
 ) {
     const BATCH: usize = 128;
     let count = out.len();
-    let all_agree = MIDDLE * (64 * query.planes.len()) as f32;
     for (batch, out) in out.chunks_mut(BATCH).enumerate() {
         let start = batch * BATCH;
         let mut distances = [0_u64; BATCH];
-        for (column, [low, middle, high]) in codes.chunks_exact(count).zip(&query.planes) {
+        for (column, planes) in codes.chunks_exact(count).zip(&query.planes) {
             for (distance, word) in distances.iter_mut().zip(&column[start..]) {
-                let word = u64::from_le_bytes(*word);
-                let differing = |plane: &u64| u64::from((word ^ plane).count_ones());
-                // Nothing wraps. Checks for it would keep the loop from being vectorized.
-                let weighted =
-                    differing(low).wrapping_add(differing(middle) << 1).wrapping_add(differing(high) << 2);
-                *distance = distance.wrapping_add(weighted);
+                *distance = distance.wrapping_add(weighted_distance(*word, planes));
             }
         }
         for (((out, distance), offset), scale) in
-            out.iter_mut().zip(distances).zip(&offsets[start..]).zip(&scales[start..])
+            out.iter_mut().zip(&distances).zip(&offsets[start..]).zip(&scales[start..])
         {
-            let product = query.step * (all_agree - distance as i32 as f32);
-            *out = f32::from_le_bytes(*offset) + f32::from_le_bytes(*scale) * product;
+            *out = query.product(*distance, *offset, *scale);
         }
     }
 }

@@ -20,8 +20,8 @@ const MAX_CANDIDATES: u32 = 10_000;
 /// The hits of a search are kept in memory.
 const MAX_EXACT_LIMIT: u32 = 1_000_000;
 
-/// Scoring so many exactly costs little beside the scan, and keeps the recall of queries that ask for fewer.
-const MIN_CANDIDATES: usize = 100;
+/// Some clients ask for no more candidates than results. The codes alone would miss too many of the closest.
+const MIN_EXTRA_CANDIDATES: u32 = 20;
 
 /// A filter whose ranges have more distinct values is first tried on the closest documents, before all of them are read.
 const FILTER_LISTS: usize = 10_000;
@@ -71,7 +71,8 @@ impl VectorQuery {
             vector: Vector::from_bson(options.need("queryVector")?)
                 .ok_or_else(|| options.wrong("queryVector", "an array of numbers, or a binary vector"))?,
             limit: limit as usize,
-            candidates: candidates.map(|count| MIN_CANDIDATES.max(count as usize)),
+            candidates: candidates
+                .map(|count| count.max(2 * limit).max(limit + MIN_EXTRA_CANDIDATES) as usize),
             filter: Filter::parse(options.document("filter")?.unwrap_or(&Document::new()))?,
         })
     }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A thread takes about so many bytes at a time. Reading them takes longer than waking it.
-const MORSEL_BYTES: u64 = 512 << 10;
+const MORSEL_BYTES: u64 = 2 << 20;
 
 /// An exact search of more bytes doesn't fill the cache.
 const CACHED_BYTES: u64 = 16 << 20;
@@ -127,17 +127,7 @@ impl<'a> Scan<'a> {
             .map(|number| keys::numbered(&self.space.prefix(keys::CODES), number));
         let mut scratch = Scratch::default();
         self.store.scan(&start..&end, false, &mut |_, block| {
-            let block = Block::decode(block, self.field)?;
-            if passing.may_meet(block.number(0), block.number(block.count() - 1)) {
-                let (base, estimates) = block.estimate(self.field, query, &mut scratch);
-                let mut threshold = best.threshold();
-                for (place, estimate) in estimates.iter().enumerate() {
-                    if base + estimate >= threshold && passing.contains(block.number(place)) {
-                        best.offer(Hit { score: base + estimate, number: block.number(place) });
-                        threshold = best.threshold();
-                    }
-                }
-            }
+            Block::decode(block, self.field)?.offer_estimates(self.field, query, passing, &mut scratch, best);
             Ok(Step::Next)
         })
     }

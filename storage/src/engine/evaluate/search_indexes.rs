@@ -1,11 +1,12 @@
 //! Commands on the search indexes of a collection.
 
 use bson::doc;
-use coffer_document::{DocumentError, ErrorCode};
+use coffer_document::{DocumentError, ErrorCode, decode_document};
 use coffer_proto::internal::v1::{
     ChangeSearchIndexes, CollectionKind, CollectionRecord, CommandResult, IndexBuild, SearchIndexChange,
     SearchIndexDefinition, SearchIndexRecord,
 };
+use coffer_search::Definition;
 
 use super::{
     Evaluation,
@@ -58,7 +59,7 @@ pub fn change_search_indexes(
                 "an update can't change the type of a search index: drop the index, and create it again";
             return Err(DocumentError::bad_value(message).into());
         }
-        if given.definition == latest.given.definition && !latest.has_failed() {
+        if have_same_definition(given, &latest.given) && !latest.has_failed() {
             continue;
         }
         if !latest.is_ready() {
@@ -83,7 +84,9 @@ fn create(
     for given in indexes {
         let first_id = match known.iter().find(|(other, _)| other.name == given.name) {
             // Applications create their indexes at every start.
-            Some((other, first_id)) if *other == given => *first_id,
+            Some((other, first_id)) if other.r#type == given.r#type && have_same_definition(other, given) => {
+                *first_id
+            }
             Some(_) => {
                 let message = format!(
                     "Duplicate Index: a search index named '{}' exists with another definition: change it with updateSearchIndex",
@@ -108,6 +111,11 @@ fn create(
         document: to_bytes(&doc! { "indexesCreated": created })?.into(),
         ..CommandResult::default()
     })
+}
+
+fn have_same_definition(first: &SearchIndexDefinition, second: &SearchIndexDefinition) -> bool {
+    let [first, second] = [first, second].map(|given| decode_document(&given.definition).ok());
+    first.zip(second).is_some_and(|(first, second)| Definition::are_same(&first, &second))
 }
 
 /// Adds an index, or the version after `previous`.
