@@ -5,8 +5,10 @@ use std::{borrow::Cow, collections::BTreeSet, sync::LazyLock};
 use icu_casemap::CaseMapper;
 use icu_normalizer::DecomposingNormalizer;
 use icu_properties::{
-    CodePointMapData,
-    props::{GeneralCategory, GeneralCategoryGroup},
+    CodePointMapData, CodePointSetData,
+    props::{
+        Alphabetic, ExtendedPictographic, GeneralCategory, GeneralCategoryGroup, LineBreak, RegionalIndicator,
+    },
 };
 use rust_stemmers::{Algorithm, Stemmer};
 use unicode_segmentation::UnicodeSegmentation;
@@ -139,7 +141,7 @@ impl Analyzer {
         match self {
             Self::Simple => text.split(|character| !is_letter(character)).for_each(&mut add),
             Self::Whitespace => text.split(is_breaking_space).for_each(&mut add),
-            _ => text.unicode_words().for_each(&mut add),
+            _ => each_word(text, &mut add),
         }
         position
     }
@@ -179,6 +181,26 @@ impl Language {
     }
 }
 
+/// Passes Unicode's words to `take`. As in Lucene, an emoji is a word too, and so is a whole run of a script without spaces, such as Thai.
+fn each_word(text: &str, take: &mut impl FnMut(&str)) {
+    if text.is_ascii() {
+        return text.unicode_words().for_each(take);
+    }
+    let joins = |part: &str| {
+        part.starts_with(|first| CodePointMapData::<LineBreak>::new().get(first) == LineBreak::ComplexContext)
+    };
+    let mut parts = text.split_word_bound_indices().peekable();
+    while let Some((start, first)) = parts.next() {
+        let mut end = start + first.len();
+        while let Some((_, next)) = parts.next_if(|(_, next)| joins(first) && joins(next)) {
+            end += next.len();
+        }
+        if joins(first) || first.chars().any(makes_a_word) {
+            take(&text[start..end]);
+        }
+    }
+}
+
 // The standard library's Unicode data changes with the compiler, so these functions use ICU's, whose version is pinned.
 
 pub fn lower_case(text: &str) -> Cow<'_, str> {
@@ -199,6 +221,18 @@ pub fn without_diacritics(text: &str) -> Cow<'_, str> {
 
 fn category(character: char) -> GeneralCategory {
     CodePointMapData::<GeneralCategory>::new().get(character)
+}
+
+fn makes_a_word(character: char) -> bool {
+    const KEYCAP: char = '\u{20e3}';
+    if character.is_ascii() {
+        return character.is_ascii_alphanumeric();
+    }
+    CodePointSetData::new::<Alphabetic>().contains(character)
+        || category(character) == GeneralCategory::DecimalNumber
+        || CodePointSetData::new::<ExtendedPictographic>().contains(character)
+        || CodePointSetData::new::<RegionalIndicator>().contains(character)
+        || character == KEYCAP
 }
 
 fn is_letter(character: char) -> bool {

@@ -150,6 +150,7 @@ impl Update {
         let mut lists = Vec::from_iter(self.lists);
         lists.sort_unstable_by(|(first, _), (second, _)| first.cmp(second));
         for (list, mut changes) in lists {
+            store.check()?;
             changes.sort_unstable_by_key(|(number, _)| *number);
             change_list(store, &list, &changes, &mut self.out)?;
         }

@@ -157,6 +157,18 @@ fn are_same_values(first: &Bson, second: &Bson) -> bool {
 }
 
 impl Mapping {
+    /// The mappings below it that have a name, with their dotted paths.
+    pub fn descendants(&self) -> Vec<(String, &Self)> {
+        let mut all = Vec::new();
+        for (name, child) in &self.children {
+            all.push((name.clone(), child));
+            all.extend(
+                child.descendants().into_iter().map(|(path, mapping)| (format!("{name}.{path}"), mapping)),
+            );
+        }
+        all
+    }
+
     /// The rules at a dotted path below it, which are added if they are missing.
     fn entry(&mut self, path: &str) -> &mut Self {
         path.split('.').fold(self, |parent, name| parent.children.entry(name.to_owned()).or_default())

@@ -102,6 +102,7 @@ impl Defaults {
                 field.grams = Some(parse_grams(&options(&known)?)?);
                 return Ok(());
             }
+            "token" if field.values.contains(&ValueType::String) => return twice(),
             "token" => {
                 let normalizers = [("none", false), ("lowercase", true)];
                 field.lowers_strings =
@@ -137,8 +138,17 @@ impl Defaults {
     }
 
     fn add_words(self, field: &mut Mapping, name: &str, variant: &str, specification: &Bson) -> Parsed<()> {
-        let known =
-            ["type", "analyzer", "searchAnalyzer", "ignoreAbove", "indexOptions", "store", "norms", "multi"];
+        let known = [
+            "type",
+            "analyzer",
+            "searchAnalyzer",
+            "ignoreAbove",
+            "indexOptions",
+            "store",
+            "norms",
+            "similarity",
+            "multi",
+        ];
         let options =
             Options::new(name, specification, &known[..known.len() - usize::from(!variant.is_empty())])?;
         // These let Atlas save space by giving up phrases or highlights.
@@ -146,6 +156,9 @@ impl Defaults {
         options.flag("store")?;
         options.hint("norms", &["include"])?;
         options.hint("type", &["string"])?;
+        if let Some(similarity) = options.get("similarity") {
+            Options::new("similarity", similarity, &["type"])?.hint("type", &["bm25"])?;
+        }
         let max_characters = options.integer("ignoreAbove", 0..=u32::MAX)?.map(|limit| limit as usize);
         field.words.push(self.with(&options)?.words(variant, max_characters));
         for (variant, specification) in options.document("multi")?.into_iter().flatten() {

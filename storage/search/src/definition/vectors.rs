@@ -13,8 +13,12 @@ use crate::{
 const MAX_VECTOR_FIELDS: usize = 32;
 
 pub fn parse(definition: &Document) -> Parsed<Definition> {
-    let options =
-        Options::of("the definition of a vectorSearch index", definition, &["fields", "numPartitions"])?;
+    let options = Options::of(
+        "the definition of a vectorSearch index",
+        definition,
+        &["fields", "numPartitions", "storedSource"],
+    )?;
+    options.refuse_unless_off(&["storedSource"])?;
     options.integer("numPartitions", 1..=4)?;
     let fields = options.need("fields")?.as_array().ok_or_else(|| options.wrong("fields", "an array"))?;
     let mut root = Mapping::default();
@@ -62,7 +66,11 @@ fn parse_vector(field: &Bson) -> Parsed<VectorField> {
     // These tune Atlas's graph. Coffer has none, always scans codes of one bit, and always returns exact scores.
     options.hint("quantization", &["none", "scalar", "binary"])?;
     options.hint("indexingMethod", &["hnsw", "flat"])?;
-    options.document("hnswOptions")?;
+    if let Some(graph) = options.get("hnswOptions") {
+        let graph = Options::new("hnswOptions", graph, &["maxEdges", "numEdgeCandidates"])?;
+        graph.integer("maxEdges", 16..=64)?;
+        graph.integer("numEdgeCandidates", 100..=3200)?;
+    }
     let similarities = [
         ("cosine", Similarity::Cosine),
         ("dotProduct", Similarity::DotProduct),

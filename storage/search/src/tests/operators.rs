@@ -26,6 +26,7 @@ fn analyzers_split_and_change_words() {
     for (name, text, expected) in [
         ("standard", "The Café's e-mail: 3.14, ΟΔΟΣ", "the|café's|e|mail|3.14|οδοσ"),
         ("standard", "東京 カタカナ", "東|京|カタカナ"),
+        ("standard", "I ❤️ pizza🍕 🇩🇪 ½ ภาษาไทย", "i|❤️|pizza|🍕|🇩🇪|ภาษาไทย"),
         ("simple", "R2D2's Café", "r|d|s|café"),
         ("whitespace", "One,\ttwo\u{a0}three", "One,|two\u{a0}three"),
         ("keyword", "New York", "New York"),
@@ -83,6 +84,7 @@ fn wildcards_match_whole_strings_and_can_be_escaped() {
         assert_matches(
             &index,
             &[
+                (doc! { "wildcard": { "path": { "wildcard": "*" }, "query": "N?" } }, &[3]),
                 (wildcard("New*"), &[0, 1, 2]),
                 (wildcard("New\\*"), &[2]),
                 (wildcard("N?"), &[3]),

@@ -21,6 +21,7 @@ fn wrong_definitions_are_refused() {
         (doc! { "mappings": {}, "storedSource": true }, "storedSource"),
         (doc! { "mappings": {}, "analyzer": "lucene.klingon" }, "lucene.klingon"),
         (field(doc! {}), "needs a \"type\""),
+        (field(doc! { "type": "string", "similarity": { "type": "boolean" } }), "bm25"),
         (field(doc! { "type": "geo" }), "\"geo\""),
         (field(doc! { "type": "string", "analyser": "lucene.simple" }), "analyser"),
         (field(doc! { "type": "autocomplete", "minGrams": 5, "maxGrams": 4 }), "maxGrams"),
@@ -38,6 +39,7 @@ fn wrong_definitions_are_refused() {
         (vec![vector(doc! { "numDimensions": 8193 })], "numDimensions"),
         (vec![vector(doc! { "numDimensions": 1.5 })], "numDimensions"),
         (vec![vector(doc! { "similarity": "dot" })], "dotProduct"),
+        (vec![vector(doc! { "hnswOptions": { "edges": 16 } })], "edges"),
         (vec![vector(doc! { "path": "" })], "path"),
         (vec![vector(doc! { "type": "autoEmbed" })], "autoEmbed"),
     ] {
@@ -88,6 +90,7 @@ fn wrong_text_searches_are_refused() {
         (doc! { "text": { "query": "a" } }, "path"),
         (doc! { "text": { "path": "t", "query": "a", "score": { "function": {} } } }, "function"),
         (doc! { "text": { "path": "t", "query": many_words } }, "more than 4096"),
+        (doc! { "text": { "path": { "value": "t", "multi": "stems" }, "query": "a" } }, "no multi 'stems'"),
         (doc! { "compound": {} }, "needs a clause"),
         (doc! { "range": { "path": "t", "gt": 1, "lt": "z" } }, "one type"),
         (doc! { "equals": { "path": "t", "value": "a" } }, "indexed as token"),

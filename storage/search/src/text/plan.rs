@@ -163,6 +163,12 @@ impl<'s> Planner<'s> {
         };
         for path in paths {
             match path {
+                Path::Named(path, variant) if !variant.is_empty() && !self.has_variant(path, variant) => {
+                    return Err(invalid_query(format!(
+                        "the index has no multi '{variant}' at the path '{path}'"
+                    ))
+                    .into());
+                }
                 Path::Named(path, variant) => add(path, variant),
                 Path::Pattern(pattern) => {
                     self.store.scan(&[keys::FIELDS][..]..&[keys::FIELDS + 1][..], false, &mut |key, _| {
@@ -175,6 +181,12 @@ impl<'s> Planner<'s> {
             }
         }
         Ok(fields)
+    }
+
+    fn has_variant(&self, path: &str, variant: &str) -> bool {
+        self.definition
+            .mapping(path)
+            .is_some_and(|mapping| mapping.words.iter().any(|words| words.variant == variant))
     }
 
     fn field(&mut self, path: &str, role: Role, variant: &str, boost: f32) -> Result<Field> {
@@ -314,18 +326,20 @@ impl<'s> Planner<'s> {
             }
         }
         // A field of the type token has whole strings too.
-        for path in paths {
-            let Path::Named(path, _) = path else { continue };
-            let Some(mapping) = self.definition.mapping(path).filter(|mapping| mapping.words.is_empty())
-            else {
-                continue;
+        for (path, mapping) in self.definition.root.descendants() {
+            let is_meant = |wanted: &Path| match wanted {
+                Path::Named(name, _) => *name == path,
+                Path::Pattern(pattern) => fits_pattern(pattern, &path),
             };
+            if !mapping.words.is_empty() || !paths.iter().any(is_meant) {
+                continue;
+            }
             for pattern in patterns {
                 self.count_clause()?;
                 let pattern = if mapping.lowers_strings { lower_case(pattern) } else { pattern.into() };
                 add_fitting_terms(
                     self.store,
-                    &keys::field(path, Role::Values, ""),
+                    &keys::field(&path, Role::Values, ""),
                     &term_of_string(""),
                     &pattern,
                     &mut union,

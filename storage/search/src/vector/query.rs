@@ -50,8 +50,18 @@ impl VectorQuery {
     /// # Errors
     /// `UnknownError`, as in Atlas, which names what is wrong or not supported.
     pub fn parse(stage: &Document) -> std::result::Result<Self, DocumentError> {
-        let known = ["index", "path", "queryVector", "limit", "numCandidates", "exact", "filter"];
+        let known = [
+            "index",
+            "path",
+            "queryVector",
+            "limit",
+            "numCandidates",
+            "exact",
+            "filter",
+            "returnStoredSource",
+        ];
         let options = Options::of("$vectorSearch", stage, &known)?;
+        options.refuse_unless_off(&["returnStoredSource"])?;
         let is_exact = options.flag("exact")? == Some(true);
         let most = if is_exact { MAX_EXACT_LIMIT } else { MAX_CANDIDATES };
         let limit = options.required("limit", options.integer("limit", 1..=most)?)?;
