@@ -18,12 +18,14 @@ CACHE = "storage.block_cache=3GiB"
 
 
 def vectors(args: argparse.Namespace, directory: Path) -> Iterator[str]:
-    with (
-        pgvector.running(args.postgres) as postgres,
-        member.running(args.programs, directory, CACHE) as coffer,
-    ):
-        goals = Goals(build=0.1, unfiltered=1.0, filtered=0.25)
-        yield from vector_speed.run(coffer, postgres, vector_data.wordnet(args.embeddings), goals)
+    goals = Goals(build=0.1, unfiltered=1.0, filtered=0.25)
+    for model in args.models:
+        yield f"WordNet's definitions, embedded by {model}"
+        with (
+            pgvector.running(args.postgres) as postgres,
+            member.running(args.programs, directory / model, CACHE) as coffer,
+        ):
+            yield from vector_speed.run(coffer, postgres, vector_data.wordnet(model, args.embeddings), goals)
 
 
 def million(args: argparse.Namespace, directory: Path) -> Iterator[str]:
@@ -37,7 +39,7 @@ def million(args: argparse.Namespace, directory: Path) -> Iterator[str]:
 def tenants(args: argparse.Namespace, directory: Path) -> Iterator[str]:
     with member.running(args.programs, directory, f"limits.memory={args.memory}") as coffer:
         yield f"limits.memory is {args.memory}"
-        yield from tenant_memory.run(coffer, vector_data.wordnet(args.embeddings))
+        yield from tenant_memory.run(coffer, vector_data.wordnet("minilm", args.embeddings))
 
 
 def text(args: argparse.Namespace, directory: Path) -> Iterator[str]:
@@ -64,6 +66,13 @@ def arguments() -> argparse.Namespace:
         type=Path,
         default=Path(os.environ.get("COFFER_CLIENTS_DIR", "bench-out"), "embeddings"),
         help="keeps the embeddings for later runs",
+    )
+    parser.add_argument(
+        "--models",
+        nargs="+",
+        choices=vector_data.MODELS,
+        default=vector_data.MODELS,
+        help="of the step vectors",
     )
     parser.add_argument("--memory", default="2GiB", help="the member's limits.memory in the step tenants")
     parser.add_argument("--out", type=Path, default="bench-out", help="gets a copy of each step's report")

@@ -15,6 +15,7 @@ class Member:
     """It encrypts its data, and has neither TLS nor logins, like the peers beside which it is timed."""
 
     def __init__(self, programs: Path, directory: Path, settings: tuple[str, ...]) -> None:
+        directory.mkdir(exist_ok=True)
         self.port = reserve_port()
         self._programs = programs
         self._log = directory / "cofferd.log"

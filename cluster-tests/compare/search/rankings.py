@@ -11,7 +11,7 @@ from pymongo.errors import OperationFailure
 from case import Document
 from search import corpus, indexes, lucene
 from search.operators import Operators
-from search.rankings_known import least_overlap
+from search.rankings_known import difference
 from search.verdicts import Verdicts, ranking_fault
 
 DOCUMENTS = 1000
@@ -93,9 +93,10 @@ def _compare(
     judge: lucene.Lucene,
     name: str,
     operators: list[Document],
-    least: float | None,
+    must_be_equal: bool,
     verdicts: Verdicts,
-) -> None:
+) -> list[float]:
+    """Returns the overlap for each operator that has matches."""
     equal = 0
     overlaps = []
     for operator in operators:
@@ -111,14 +112,13 @@ def _compare(
         equal += fault is None
         if found or right:
             overlaps.append(_overlap(found, right))
-        if least is None:
+        if must_be_equal:
             verdicts.expect(what, fault)
     overlap = statistics.mean(overlaps or [1])
     print(
         f"{equal:4} of {len(operators)} equal, {len(overlaps):4} with matches, overlap {overlap:.3f}  {name}"
     )
-    if least is not None:
-        verdicts.expect(name, None if overlap >= least else f"the overlap is below {least}")
+    return overlaps
 
 
 def _autocomplete(
@@ -155,9 +155,19 @@ def run(uri: str, verdicts: Verdicts, count: int, seed: int) -> None:
             collection = client["lucene"][f"corpus{number}"]
             with lucene.running() as judge:
                 generator = Operators(_load(collection, judge, texts), Random(seed))
+                known = difference(texts.analyzer, texts.uses_snowball)
+                overlaps = []
                 for kind, make in generator.kinds.items():
                     operators = [make() for _ in range(count)]
-                    least = least_overlap(texts.analyzer, texts.uses_snowball, kind)
-                    _compare(collection, judge, f"{texts}, {kind}", operators, least, verdicts)
+                    overlaps += _compare(
+                        collection, judge, f"{texts}, {kind}", operators, not known, verdicts
+                    )
+                if known:
+                    overlap = statistics.mean(overlaps)
+                    print(f"{texts}: the overlap is {overlap:.3f}, because {known.reason}")
+                    is_low = overlap < known.least_overlap
+                    verdicts.expect(
+                        str(texts), f"the overlap is below {known.least_overlap}" if is_low else None
+                    )
                 if texts.analyzer == "lucene.standard":
                     _autocomplete(collection, judge, [generator.long_word() for _ in range(count)], verdicts)

@@ -4,10 +4,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
+import wordllama
 
 from search import corpus, embeddings
 from search.embeddings import Vectors, normalized
 
+# pgvector's graph needs much less effort for the first model than for the second.
+MODELS = ("minilm", "wordllama")
 QUERIES = 200
 LIMIT = 10
 # Vector number n is on shelf n % SHELVES, so a filter for one shelf keeps 1 %, whatever the vectors mean.
@@ -36,9 +39,16 @@ class VectorData:
         return answers
 
 
-def wordnet(cache: Path) -> VectorData:
-    """100,000 definitions, and others as queries."""
-    vectors = embeddings.embed_once(corpus.definitions(100_000 + QUERIES), cache)
+def _embed_with_wordllama(texts: list[str]) -> Vectors:
+    # The package contains its tokenizer, but looks for it only in the cache.
+    model = wordllama.WordLlama.load(cache_dir=Path(wordllama.__file__).parent, disable_download=True)
+    return normalized(model.embed(texts))
+
+
+def wordnet(model: str, cache: Path) -> VectorData:
+    """100,000 definitions, and others as queries, embedded by one of `MODELS`."""
+    texts = corpus.definitions(100_000 + QUERIES)
+    vectors = embeddings.embed_once(texts, cache) if model == "minilm" else _embed_with_wordllama(texts)
     return VectorData(vectors[:-QUERIES], vectors[-QUERIES:])
 
 

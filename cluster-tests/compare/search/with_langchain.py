@@ -88,7 +88,8 @@ def _hybrid(
     for passage in ASKED:
         query = f"{passage.question} {passage.keyword}"
         found = _scores(retriever.invoke(query))
-        verdicts.equal(f"the best hybrid answer to {query!r}", list(found)[:1], [passage.key])
+        # It need not be first: a passage that is second in both rankings beats the winner of only one.
+        verdicts.equal(f"{passage.key} is a hybrid answer to {query!r}", passage.key in found, True)
         right = fused(nearest(query, K), _scores(words.invoke(query, k=K)), penalty=60, weight=1)
         verdicts.ranking(f"the fusion for {query!r}", found, right, K)
 

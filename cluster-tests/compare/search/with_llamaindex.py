@@ -67,7 +67,7 @@ def _ask(index: VectorStoreIndex, passage: Passage, verdicts: Verdicts) -> None:
         (own_topic, nearest(query, K, lambda one: one.topic == passage.topic)),
     ):
         found = _retrieve(index, "hybrid", query, filters)
-        verdicts.equal(f"the best hybrid answer to {query!r}", list(found)[:1], [passage.key])
+        verdicts.equal(f"{passage.key} is a hybrid answer to {query!r}", passage.key in found, True)
         right = fused(by_meaning, _retrieve(index, "text_search", query, filters), penalty=0, weight=0.5)
         verdicts.ranking(f"the fusion for {query!r} with {filters}", found, right, K)
 
