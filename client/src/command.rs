@@ -43,6 +43,7 @@ const READS: &[&str] = &[
     "listCommands",
     "listDatabases",
     "listIndexes",
+    "listSearchIndexes",
     "ping",
     "planCacheListFilters",
     "refreshSessions",

@@ -111,6 +111,14 @@ pub enum Error {
         /// The error that ended it.
         source: Box<Error>,
     },
+    /// The driver has stopped waiting for work that made no progress. The members have not cancelled the work.
+    #[error("{work} has made no progress for {}; it has not been cancelled", seconds(.after))]
+    Stalled {
+        /// What the driver has waited for.
+        work: String,
+        /// The time since its last progress.
+        after: Duration,
+    },
 }
 
 /// Kinds of [`Error`], for decisions.
@@ -147,9 +155,10 @@ impl Error {
         match self {
             Self::Refused { .. } | Self::TransactionAborted(_) => ErrorKind::Refused,
             Self::Invalid(_) => ErrorKind::Usage,
-            Self::Unreachable { .. } | Self::Overloaded { .. } | Self::CursorBroken { .. } => {
-                ErrorKind::Unreachable
-            }
+            Self::Unreachable { .. }
+            | Self::Overloaded { .. }
+            | Self::CursorBroken { .. }
+            | Self::Stalled { .. } => ErrorKind::Unreachable,
             Self::Sealed { .. } => ErrorKind::Sealed,
             Self::OutcomeUnknown { .. } => ErrorKind::OutcomeUnknown,
             Self::Fault { .. } | Self::BadAnswer(_) => ErrorKind::Fault,

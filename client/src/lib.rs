@@ -55,6 +55,7 @@ mod member_call;
 pub mod monitoring;
 mod operation;
 mod options;
+mod search_index;
 mod session;
 pub mod tenants;
 mod topology;
@@ -86,6 +87,7 @@ pub use insert::{InsertManyOptions, InsertManyResult, InsertOneResult, WriteErro
 pub use inspect::Verbosity;
 pub use key_admin::KeyAdmin;
 pub use options::ClientOptions;
+pub use search_index::{SearchIndex, SearchIndexModel, SearchIndexStatus, SearchIndexType};
 pub use transaction::{Isolation, Transaction};
 pub use update::{DeleteResult, UpdateModifications, UpdateOptions, UpdateResult};
 pub use watch::{FullDocument, FullDocumentBeforeChange, WatchOptions, WatchStart};

@@ -47,6 +47,7 @@ mod refusals;
 mod restoring_page;
 mod revocation;
 mod scale;
+mod search_tools;
 mod slow_followers;
 mod tenants;
 mod tls;

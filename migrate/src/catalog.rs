@@ -74,6 +74,9 @@ pub struct Selection {
     pub exclude: Vec<String>,
     /// Whether users and roles stay behind.
     pub skips_users: bool,
+    /// Whether search indexes stay behind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_search_indexes: bool,
     /// If it is set, the documents go to a database for each tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<Split>,
@@ -97,6 +100,7 @@ impl Selection {
         later.exclude.retain(|pattern| !self.exclude.contains(pattern));
         self.exclude.extend(later.exclude);
         self.skips_users |= later.skips_users;
+        self.skips_search_indexes |= later.skips_search_indexes;
         Ok(self)
     }
 
@@ -175,11 +179,17 @@ impl Server {
             }
         }
         let with_indexes = stream::iter(listed).map(async |(name, definition)| {
-            self.with_indexes(&name, definition).await.map(|whole| (name, whole))
+            let mut whole = self.with_indexes(&name, definition).await?;
+            if !selection.skips_search_indexes && whole.kind() == Kind::Collection && whole.has_events(&name)
+            {
+                whole.search_indexes = self.search_indexes(&name).await?;
+            }
+            Ok((name, whole))
         });
         with_indexes.buffer_unordered(LISTINGS).try_collect().await
     }
 
+    /// Without its search indexes.
     pub(crate) async fn definition(&self, name: &Namespace) -> Result<Option<Definition>, Error> {
         let listed = self
             .list(&name.database, doc! { "listCollections": 1, "filter": { "name": &name.collection } })

@@ -14,6 +14,7 @@ use crate::changes::Changes;
 use crate::definition::{Definition, Kind};
 use crate::error::unless;
 use crate::quiet::UNSEEN_TRANSACTIONS;
+use crate::search_indexes;
 use crate::server::documents_in;
 use crate::split::Router;
 use crate::target::state::{self, State};
@@ -187,6 +188,7 @@ pub fn check<'a>(
         for (name, definition) in &catalog {
             items.extend(plan.collection(name, definition, options.reads_documents).await?);
         }
+        items.extend(search_indexes::check(source, target, &catalog).await?);
         if !selection.skips_users {
             match plan.users().await {
                 Err(error) if !error.is_transient() => items.push(item(

@@ -6,6 +6,7 @@ use bson::{Bson, Document, doc};
 use coffer_document::{Collation, IndexSpec, compare};
 
 use crate::catalog::Namespace;
+use crate::search_indexes::SearchIndexes;
 
 pub const EXPIRY: &str = "expireAfterSeconds";
 
@@ -43,6 +44,7 @@ pub struct Definition {
     pub options: Document,
     /// By name, without that of `_id`.
     pub indexes: BTreeMap<String, Document>,
+    pub search_indexes: SearchIndexes,
 }
 
 impl Definition {
@@ -58,7 +60,7 @@ impl Definition {
             series.remove("bucketRoundingSeconds");
         }
         let uuid = entry.get_document("info").ok().and_then(|info| info.get("uuid")).cloned();
-        Self { uuid, options, indexes: BTreeMap::new() }
+        Self { uuid, options, ..Self::default() }
     }
 
     pub fn add_index(&mut self, listed: Document) {
@@ -138,7 +140,7 @@ impl Definition {
         of_options.chain(of_indexes).collect()
     }
 
-    /// What a `target` has otherwise, in words.
+    /// Which options and ordinary indexes a `target` has otherwise, in words.
     pub fn differences(&self, target: &Self) -> Vec<String> {
         let options = differing(&self.options, &target.options)
             .into_iter()

@@ -73,6 +73,7 @@ impl Migration {
             self.report(|status| status.phase = Phase::Following);
             follower.catch_up().await?;
             follower.poll().await?;
+            self.await_search_indexes(&follower.collections.defined).await?;
             let (state, reached) = (self.target.state().await?, position.get());
             let earlier = state.verified.filter(|_| round > 0 || !options.compares_all);
             let whole = match earlier {

@@ -10,13 +10,14 @@
 //! | `server`, `changes`, `catalog`, `definition` | reading either side |
 //! | `rights`, `storable`, `quiet` | whether a login sees everything, a document fits, and the source is at rest |
 //! | `collections`, `copy`, `schema`, `documents`, `series`, `users` | making the target equal to the source |
+//! | `search_indexes` | reading, checking, comparing and copying search indexes |
 //! | `split` | the same for shared collections, whose documents go to a database for each tenant |
 //! | `target` | how far that is, which process may write, and how the others are refused |
 //!
 //! Invariants:
 //! - The source is never written, and nothing is written to a local disk.
-//! - Whatever has no event after the saved position is equal on both sides. Time series, `system.js` and users have no
-//!   events, and are compared instead.
+//! - Whatever has no event after the saved position is equal on both sides. Time series, `system.js`, search indexes
+//!   and users have no events, and are compared instead.
 //! - The target loses only what a migration has made, or was told to replace.
 //! - What a finished migration has handed over is never written again, not even by a process that was paused.
 
@@ -35,6 +36,7 @@ mod promote;
 mod quiet;
 mod rights;
 mod schema;
+mod search_indexes;
 mod series;
 mod server;
 mod split;

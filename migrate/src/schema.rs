@@ -61,6 +61,7 @@ impl Target {
             }
             built => built?,
         };
+        is_complete &= self.define_search_indexes(name, &wanted.search_indexes).await?;
         Ok(if is_complete { Outcome::Equal } else { Outcome::Waits })
     }
 

@@ -1,5 +1,6 @@
 //! One side of a migration. Documents pass through as bytes.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -121,6 +122,8 @@ pub struct Server {
     pub(crate) is_coffer: bool,
     /// Whether it has the change streams that a live migration needs.
     pub(crate) has_streams: bool,
+    /// Whether it has answered that it has no search, so that it needn't be asked for each collection.
+    pub(crate) lacks_search: Cell<bool>,
 }
 
 impl Server {
@@ -139,8 +142,14 @@ impl Server {
             options.app_name.get_or_insert_with(|| "coffer migrate".to_owned());
             let limit = *options.server_selection_timeout.get_or_insert(timeout.unwrap_or(SELECTION_TIMEOUT));
             let client = Client::with_options(options).map_err(failed)?;
-            let mut server =
-                Self { client, side, set: SetName::default(), is_coffer: false, has_streams: false };
+            let mut server = Self {
+                client,
+                side,
+                set: SetName::default(),
+                is_coffer: false,
+                has_streams: false,
+                lacks_search: Cell::new(false),
+            };
             let ask = async |command: &str| server.run("admin", doc! { command: 1 }).await;
             let (begun, greet) =
                 (Instant::now(), async || Ok::<_, Error>((ask("hello").await?, ask("buildInfo").await?)));

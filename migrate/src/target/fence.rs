@@ -27,6 +27,8 @@ use crate::server::write_errors;
 /// Coffer's argument.
 const OWNER: &CStr = cstr!("migrationOwner");
 
+const SEARCH_COMMANDS: [&str; 3] = ["createSearchIndexes", "dropSearchIndex", "updateSearchIndex"];
+
 /// The places in a batch of what was refused, with the reasons.
 pub type Refusals = Vec<(usize, Error)>;
 
@@ -181,7 +183,10 @@ impl Target {
         database: &str,
         mut command: RawDocumentBuf,
     ) -> Result<Document, Error> {
-        command.append(cstr!("writeConcern"), rawdoc! { "w": "majority" });
+        // MongoDB keeps search indexes in another service, and refuses a write concern for them.
+        if self.is_coffer || !SEARCH_COMMANDS.iter().any(|name| command.get_str(name).is_ok()) {
+            command.append(cstr!("writeConcern"), rawdoc! { "w": "majority" });
+        }
         if fence.leases.is_none() {
             command.append(OWNER, fence.owner);
             return self.run_raw(database, command, None).await;

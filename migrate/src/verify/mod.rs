@@ -247,6 +247,9 @@ impl Pass<'_> {
         present: &Definition,
     ) -> Result<(), Error> {
         self.definition(name, wanted, present);
+        for what in wanted.search_indexes.differences(&present.search_indexes) {
+            self.behind(name.to_string(), what);
+        }
         if wanted.kind() != present.kind() || wanted.kind() == Kind::View {
             return Ok(());
         }

@@ -52,7 +52,9 @@ impl Pass<'_> {
         match (wanted, present) {
             (None, None) => None,
             (Some(wanted), Some(present)) => {
-                Some(self.differences(wanted, present).join("; ")).filter(|what| !what.is_empty())
+                let mut differences = self.differences(wanted, present);
+                differences.extend(wanted.search_indexes.differences(&present.search_indexes));
+                Some(differences.join("; ")).filter(|what| !what.is_empty())
             }
             _ => Some(describe(wanted.is_some(), present.is_some()).to_owned()),
         }

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use crate::manifest;
 
 /// The folders of the crates, from the ground up; those on one floor do not know each other.
-const FLOORS: [&[&str]; 14] = [
+const FLOORS: [&[&str]; 15] = [
     &["memory", "proto/codes"],
     &["proto", "wire", "tls", "disk"],
     &["storage/document", "testkit", "help", "outgoing"],
-    &["keyring", "migrate"],
+    &["keyring"],
     &["storage/search"],
+    &["migrate"],
     &["storage", "client", "keyring/aws", "keyring/services", "keyring/verdict"],
     &["node/replica", "archive", "admin"],
     &["node/keys"],

@@ -87,6 +87,9 @@ pub struct Sides {
     /// Leave out users and roles.
     #[arg(long)]
     pub skip_users: bool,
+    /// Leave out search indexes, and leave those of the target as they are.
+    #[arg(long)]
+    pub skip_search_indexes: bool,
     /// Split the collections of one database by this field, into a database for each tenant. Users and roles don't move.
     #[arg(long, value_name = "FIELD", requires_all = ["into", "include"])]
     pub split_by: Option<String>,

@@ -11,6 +11,7 @@ mod members;
 mod migrate;
 mod policy;
 mod queries;
+mod search_indexes;
 mod tenants;
 mod watch;
 
@@ -34,6 +35,7 @@ pub use self::migrate::Migrate;
 pub use self::migrate::{RunMigration, Sides, TargetSide};
 pub use self::policy::Policy;
 pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, Queries, RunCommand};
+pub use self::search_indexes::{DefineSearchIndex, SearchIndex};
 pub use self::tenants::{Conversion, RestoreTenant, Tenant, TenantKey};
 pub use self::watch::{Watch, Watched};
 use crate::namespace::Namespace;
@@ -168,6 +170,9 @@ pub enum Command {
     /// Manage indexes.
     #[command(subcommand)]
     Index(Index),
+    /// Manage the indexes for vector search and text search.
+    #[command(subcommand)]
+    SearchIndex(SearchIndex),
     /// Show the size and document counts of a collection or a database, as stored on the leader.
     Stats {
         /// The database, or the collection, as DB.COLLECTION.

@@ -98,6 +98,8 @@ pub enum Tenant {
     /// Restore all databases of a tenant to one moment, or bring back a removed tenant.
     Restore(RestoreTenant),
     /// Write all databases of a tenant, as of one moment, into an archive for `mongorestore --archive`. It is not encrypted.
+    ///
+    /// The format has no place for search indexes. Save their definitions with `coffer search-index list --output json`.
     Export {
         /// The tenant.
         name: String,

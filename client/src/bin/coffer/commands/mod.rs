@@ -26,6 +26,7 @@ mod no_service;
 mod queries;
 mod query_shapes;
 mod reach;
+mod search_indexes;
 mod status;
 mod tenants;
 mod users;
@@ -143,6 +144,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Distinct(distinct) => queries::distinct(cx, distinct).await,
         Command::Watch(args) => watch::run(cx, args).await,
         Command::Index(index) => indexes::run(cx, index).await,
+        Command::SearchIndex(index) => search_indexes::run(cx, index).await,
         Command::Stats { name } => queries::stats(cx, &name).await,
         Command::Validate { namespace } => queries::validate(cx, &namespace).await,
         Command::RunCommand(command) => queries::run_command(cx, command).await,

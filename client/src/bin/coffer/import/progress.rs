@@ -45,6 +45,14 @@ impl Progress {
         }
     }
 
+    /// Sets the number of documents processed, and their total.
+    pub fn documents_of(&self, documents: u64, total: u64) {
+        let total = total.max(documents);
+        self.bar.set_length(total);
+        self.bar.set_position(documents);
+        self.bar.set_message(format!("{} of {} documents", grouped(documents), grouped(total)));
+    }
+
     /// Documents per second since the start.
     pub fn rate(&self, documents: u64) -> u64 {
         (documents as f64 / self.started.elapsed().as_secs_f64().max(0.001)) as u64

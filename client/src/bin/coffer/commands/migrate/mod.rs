@@ -126,6 +126,7 @@ fn selection(sides: &Sides) -> Selection {
         exclude: sides.exclude.clone(),
         // Their roles name the shared database.
         skips_users: sides.skip_users || split.is_some(),
+        skips_search_indexes: sides.skip_search_indexes,
         split,
     }
 }
