@@ -11,6 +11,7 @@ pub mod key;
 mod outage;
 pub mod projects;
 mod scope;
+pub mod search_indexes;
 pub mod sign_in;
 pub mod tenant_link;
 pub mod tenants;

@@ -9,6 +9,7 @@ pub enum Page {
     Review,
     Backups,
     Queries,
+    SearchIndexes,
     DatabaseUsers,
     Tenants,
     Report,
@@ -39,6 +40,7 @@ pub const ROUTES: &[(&str, Page)] = &[
     ("/projects/{project}/clusters/{cluster}/encryption", Page::Review),
     ("/projects/{project}/clusters/{cluster}/backups", Page::Backups),
     ("/projects/{project}/clusters/{cluster}/queries", Page::Queries),
+    ("/projects/{project}/clusters/{cluster}/search", Page::SearchIndexes),
     ("/projects/{project}/clusters/{cluster}/users", Page::DatabaseUsers),
     ("/projects/{project}/clusters/{cluster}/tenants", Page::Tenants),
     ("/projects/{project}/report", Page::Report),
@@ -65,6 +67,7 @@ impl Page {
             | Self::Review
             | Self::Backups
             | Self::Queries
+            | Self::SearchIndexes
             | Self::DatabaseUsers
             | Self::Tenants => "Clusters",
             Self::Report | Self::ReportFile => "Report",

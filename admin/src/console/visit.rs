@@ -172,6 +172,7 @@ impl Visit {
         let tabs = [
             ("Overview", "", true),
             ("Queries", "/queries", self.shows(Feature::Queries)),
+            ("Search indexes", "/search", self.shows(Feature::Databases)),
             ("Database users", "/users", self.scope.require(Right::ManageUsers).is_ok()),
             ("Tenants", "/tenants", true),
             ("Backups", "/backups", true),

@@ -16,6 +16,7 @@ mod protocol;
 mod recovery;
 mod revocation;
 mod scale;
+mod search_indexes;
 mod siem;
 mod sign_in;
 mod support;

@@ -156,6 +156,9 @@ async function tune() {
     await orders.createIndex(JSON.parse(key));
     await follow("Reload");
     assert.equal(await page.getByText("Missing index").count(), 0);
+    const fields = [{ type: "vector", path: "customer", numDimensions: 2, similarity: "cosine" }];
+    await orders.createSearchIndex({ name: "<b>near", type: "vectorSearch", definition: { fields } });
+    await until(async () => (await orders.listSearchIndexes().next()).queryable);
   } finally {
     await client.close();
   }
@@ -166,6 +169,10 @@ async function tune() {
   await watch(page.locator(".marks .election"));
   assert.equal(await page.getByRole("row", { name: /^Member \d/ }).count(), 3);
   await inspect("cluster");
+  await follow("shop");
+  // No customer is a vector.
+  await page.getByRole("row", { name: /^<i>orders: <b>near.* vectorSearch Ready 5,000 5,000 / }).waitFor();
+  await inspect("search-indexes");
   await follow("Keys");
   await watch(page.locator(".tree li li", { hasText: /member 3.*Version.*old.*Database\s+shop/s }));
   await inspect("keys");

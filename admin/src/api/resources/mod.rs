@@ -11,6 +11,7 @@ mod iam_roles;
 mod key_objects;
 mod project_settings;
 mod projects;
+mod search_indexes;
 mod service_accounts;
 mod tenant_lifecycle;
 mod tenants;
@@ -27,6 +28,7 @@ pub fn all() -> Vec<Operation> {
         ("Clusters", clusters::operations()),
         ("Cloud Backups", backups::operations()),
         ("Tenants", tenants::operations()),
+        ("Search Indexes", search_indexes::operations()),
         ("Alerts", alerts::operations()),
         ("Events", events::operations()),
         ("API Keys", api_keys::operations()),

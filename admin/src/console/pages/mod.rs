@@ -16,6 +16,7 @@ mod profile;
 mod projects;
 mod queries;
 mod report;
+mod search_indexes;
 mod tenants;
 mod timeline;
 
@@ -31,6 +32,7 @@ pub async fn show(visit: &Visit) -> Result<Response> {
         Page::Clusters => clusters::show(visit),
         Page::Cluster => clusters::show_one(visit).await,
         Page::Queries => queries::show(visit).await,
+        Page::SearchIndexes => search_indexes::show(visit).await,
         Page::DatabaseUsers => database_users::show(visit).await,
         Page::Tenants => tenants::show(visit).await,
         Page::Report => report::show(visit).await,
@@ -66,6 +68,11 @@ pub async fn act(visit: &mut Visit) -> Result<Done> {
         Page::Access => access::act(visit).await,
         Page::Account => access::act_on_one(visit).await,
         Page::Profile => profile::act(visit).await,
-        Page::ActivityCsv | Page::Help | Page::Queries | Page::Report | Page::ReportFile => Done::unknown(),
+        Page::ActivityCsv
+        | Page::Help
+        | Page::Queries
+        | Page::Report
+        | Page::ReportFile
+        | Page::SearchIndexes => Done::unknown(),
     }
 }

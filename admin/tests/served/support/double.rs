@@ -119,8 +119,8 @@ impl Double {
                 KmsChangeResponse { accepted, ..Default::default() }.encode_to_vec()
             }
             "RunCommand" => {
-                RunCommandResponse { reply: bson::doc! { "ok": 1.0 }.to_vec().ok()?.into(), applied_index: 0 }
-                    .encode_to_vec()
+                let reply = bson::doc! { "ok": 1.0, "cursor": { "id": 0_i64, "firstBatch": [] } };
+                RunCommandResponse { reply: reply.to_vec().ok()?.into(), applied_index: 0 }.encode_to_vec()
             }
             "VerifyAudit" => {
                 VerifyAuditResponse { valid: true, replicated_line: 1, ..Default::default() }.encode_to_vec()
