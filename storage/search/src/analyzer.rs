@@ -49,12 +49,7 @@ pub struct Language {
 
 macro_rules! language {
     ($name:literal, $stems:ident, $articles:literal) => {
-        language!(
-            $name,
-            $stems,
-            $articles,
-            include_str!(concat!("../../document/src/text/stop_words/", $name, ".txt"))
-        )
+        language!($name, $stems, $articles, include_str!(concat!("stop_words/", $name, ".txt")))
     };
     ($name:literal, $stems:ident, $articles:literal, $stop_words:expr) => {
         Language {

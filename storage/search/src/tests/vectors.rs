@@ -124,6 +124,23 @@ fn recall_holds_for_vectors_far_from_zero() {
 }
 
 #[test]
+fn more_candidates_are_scored_where_codes_tell_little() {
+    let random = &mut seeded();
+    let centres = Embedder::new(random).vectors(random, 10, 0.0);
+    let in_a_plane = Vec::from_iter((0..10_030).map(|_| vec![random.random(), random.random()]));
+    let near =
+        |centre: &Vec<f32>| centre.iter().map(|element| element + random.random_range(-0.3..0.3)).collect();
+    let near_duplicates: Vec<Vec<f32>> = centres.iter().cycle().take(10_030).map(near).collect();
+    for vectors in [in_a_plane, near_duplicates] {
+        let (queries, stored) = vectors.split_at(30);
+        let index = Index::of_vectors(stored[0].len() as i32, "euclidean")
+            .with(stored.iter().map(|vector| doc! { "v": vector }));
+        let recall = index.recall(queries, &doc! {});
+        assert!(recall >= 0.9, "{} dimensions: {recall}", stored[0].len());
+    }
+}
+
+#[test]
 fn recall_holds_for_bytes_and_bits() {
     let random = &mut seeded();
     let embedder = Embedder::new(random);

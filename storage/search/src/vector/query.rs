@@ -108,7 +108,6 @@ impl VectorQuery {
         let passes =
             |hit: Hit| Ok(self.filter.matches(&Entries::of(definition, &fetch(&record_key(store, hit)?)?)?));
         let mut hits = self.closest(store, &scan, &passes)?;
-        hits.truncate(self.limit);
         hits.iter_mut().for_each(|hit| hit.score = field.score(space.element, hit.score));
         Ok(hits)
     }
@@ -122,21 +121,20 @@ impl VectorQuery {
         let all_passing = || self.filter.passing(store, &mut { usize::MAX }).map(|passing| passing.set);
         let Some(candidates) = self.candidates else { return scan.exact(&all_passing()?, self.limit) };
         if planted!(SearchFiltersAfterLimit) {
-            return self.first_passing(&scan.approximate(&NumberSet::ALL, candidates)?[..self.limit], passes);
+            return self.first_passing(&scan.approximate(&NumberSet::ALL, candidates, self.limit)?, passes);
         }
         let passing = self.filter.passing(store, &mut { FILTER_LISTS })?;
         if passing.is_exact {
-            return scan.approximate(&passing.set, candidates);
+            return scan.approximate(&passing.set, candidates, self.limit);
         }
         for factor in OVERSAMPLING {
-            let closest = scan.approximate(&passing.set, factor * candidates)?;
-            // Hits further down would have had fewer candidates behind them than the query asks for.
-            let found = self.first_passing(&closest[..closest.len().min(factor * self.limit)], passes)?;
+            let closest = scan.approximate(&passing.set, factor * candidates, factor * self.limit)?;
+            let found = self.first_passing(&closest, passes)?;
             if found.len() == self.limit {
                 return Ok(found);
             }
         }
-        scan.approximate(&all_passing()?, candidates)
+        scan.approximate(&all_passing()?, candidates, self.limit)
     }
 
     fn first_passing(&self, hits: &[Hit], passes: &dyn Fn(Hit) -> Result<bool>) -> Result<Vec<Hit>> {

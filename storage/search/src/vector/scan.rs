@@ -23,6 +23,12 @@ const CACHED_BYTES: u64 = 16 << 20;
 /// A lookup costs about as much as passing this many vectors in a scan.
 const LOOKUP_COST: u64 = 4;
 
+/// More candidates are scored if one in so many results comes from the worse half of them.
+const RESULTS_PER_SURPRISE: usize = 5;
+
+/// Beyond so many candidates, a search asks for no more by itself.
+const MAX_RESCORED: usize = 5000;
+
 /// One search. The scores of its hits are [closenesses](VectorField::closeness).
 pub struct Scan<'a> {
     store: &'a dyn Store,
@@ -57,25 +63,39 @@ impl<'a> Scan<'a> {
         })
     }
 
-    /// The closest among the tail and the `count` vectors with the best codes, at most `count`.
-    pub fn approximate(&self, passing: &NumberSet, count: usize) -> Result<Vec<Hit>> {
-        if passing.members().is_some_and(|all| all.len() <= count) {
+    /// The `count` closest among the tail and at least as many `candidates` as asked for, which are the vectors with the best codes.
+    ///
+    /// Codes tell little about vectors that are much closer to each other than to their mean, as in few dimensions or among near
+    /// duplicates. That shows when results come from the worse half of the candidates, and then more are scored.
+    pub fn approximate(&self, passing: &NumberSet, mut candidates: usize, count: usize) -> Result<Vec<Hit>> {
+        if passing.members().is_some_and(|all| all.len() <= candidates) {
             return self.exact(passing, count);
         }
         let tail = Tail::read(self.store, self.space)?;
         let query = rotated(self.query.clone());
         let bytes = self.totals.documents * (16 + query.len() as u64 / 8);
-        let mut candidates = self.in_morsels(tail.blocks_end, bytes, count, &|numbers, best| {
-            self.estimate_range(&query, numbers, passing, best)
-        })?;
-        // In order, lookups share more of their way.
-        candidates.sort_unstable_by_key(|hit| hit.number);
         let mut best = Best::new(count);
-        self.look_up(candidates.iter().map(|hit| hit.number), &mut best)?;
         if tail.count > 0 && !planted!(SearchSkipsTail) {
             self.score_range(tail.blocks_end + 1..Number::MAX, passing, false, &mut best)?;
         }
-        Ok(best.into_sorted())
+        let mut scored = 0;
+        loop {
+            let ranked = self.in_morsels(tail.blocks_end, bytes, candidates, &|numbers, best| {
+                self.estimate_range(&query, numbers, passing, best)
+            })?;
+            // In order, lookups share more of their way.
+            self.look_up(sorted_numbers(&ranked[scored..]).into_iter(), &mut best)?;
+            scored = ranked.len();
+            let worse_half = sorted_numbers(&ranked[scored / 2..]);
+            let surprises = best.hits().filter(|hit| worse_half.binary_search(&hit.number).is_ok()).count();
+            if scored < candidates
+                || scored >= MAX_RESCORED
+                || surprises < count.div_ceil(RESULTS_PER_SURPRISE)
+            {
+                return Ok(best.into_sorted());
+            }
+            candidates *= 4;
+        }
     }
 
     fn look_up(&self, numbers: impl Iterator<Item = Number>, best: &mut Best) -> Result<()> {
@@ -161,4 +181,10 @@ impl<'a> Scan<'a> {
         });
         all.into_inner().map(Best::into_sorted)
     }
+}
+
+fn sorted_numbers(hits: &[Hit]) -> Vec<Number> {
+    let mut numbers = Vec::from_iter(hits.iter().map(|hit| hit.number));
+    numbers.sort_unstable();
+    numbers
 }
