@@ -42,6 +42,8 @@ USER: Document = {"createUser": "ada", "pwd": "secret", "roles": [], "mechanisms
 ROLE: Document = {"createRole": "clerk", "privileges": [], "roles": []}
 SETUP = (ROWS, INDEX, VIEW, SPARE, USER, ROLE)
 
+WORDS: Document = {"name": "words", "definition": {"mappings": {"dynamic": True}}}
+
 UPDATE: Document = {"update": "rows", "updates": [{"q": {"_id": 1}, "u": {"$set": {"a": 1}}}]}
 DELETE: Document = {"delete": "rows", "deletes": [{"q": {"_id": 0}, "limit": 1}]}
 MODIFY: Document = {"findAndModify": "rows", "query": {"_id": 1}, "update": {"$set": {"a": 1}}}
@@ -177,6 +179,15 @@ DEFINITIONS = [
     Attempt({"dropDatabase": 1}, undo=(ROWS, INDEX, VIEW, SPARE)),
 ]
 
+# A MongoDB without its search server refuses these, but checks the rights first.
+SEARCH = [
+    Attempt({"createSearchIndexes": "rows", "indexes": [WORDS]}, fails=True),
+    Attempt({"updateSearchIndex": "rows"} | WORDS, fails=True),
+    Attempt({"listSearchIndexes": "rows"}, fails=True),
+    Attempt(pipeline({"$listSearchIndexes": {}}), "$listSearchIndexes", fails=True),
+    Attempt({"dropSearchIndex": "rows", "name": "words"}, fails=True),
+]
+
 DROP_USER: tuple[Document, ...] = ({"dropUser": "new"},)
 USERS = [
     Attempt(USER | {"createUser": "new", "roles": ["read"]}, undo=DROP_USER),
@@ -249,4 +260,4 @@ SERVER = [
     admin({"logout": 1}),
 ]
 
-ATTEMPTS = [*READS, *STATISTICS, *EXPLAINS, *WRITES, *DEFINITIONS, *USERS, *SESSIONS, *SERVER]
+ATTEMPTS = [*READS, *STATISTICS, *EXPLAINS, *WRITES, *DEFINITIONS, *SEARCH, *USERS, *SESSIONS, *SERVER]

@@ -38,6 +38,7 @@ ON_DATA = (
     "update, update upsert, delete, findAndModify, findAndModify remove, bulkWrite update, bulkWrite delete, "
     "planCacheClear, planCacheClearFilters, planCacheListFilters, validateDBMetadata, "
     "cloneCollectionAsCapped, compact, dropIndexes, dropDatabase, "
+    "dropSearchIndex, listSearchIndexes, aggregate $listSearchIndexes, "
     "renameCollection, renameCollection to another database, "
     "profile, create system.profile, drop system.profile"
 )
@@ -70,6 +71,10 @@ KNOWN = [
             "aggregate $indexStats of two collections": f"{ALL_READERS} {DB_ADMINS}",
             "aggregate $indexStats and $unionWith, aggregate $indexStats in $lookup": ALL_READERS,
         },
+    ),
+    Kind(
+        "`listSearchIndexes`",
+        more={"listSearchIndexes, aggregate $listSearchIndexes": "clusterAdmin clusterMonitor"},
     ),
     Kind("`system.profile`", more={PROFILE: f"{READERS} restore"}),
     Kind("`system.views`", more={"find system.views": f"{ALL_READERS} root"}),

@@ -31,6 +31,11 @@ async fn async_pymongo_does_everyday_work() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pymongo_manages_search_indexes_as_the_specification_says() -> anyhow::Result<()> {
+    passes(Program::Python("search_indexes.py")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_node_driver_does_everyday_work() -> anyhow::Result<()> {
     passes(Program::Node("driver.js")).await
 }

@@ -218,7 +218,6 @@ class Administration(Case):
         for command, code, advice in [
             ("logRotate", 115, "journald"),
             ("replSetFreeze", 115, "transfer-leader"),
-            ("createSearchIndexes", 31082, "$text"),
         ]:
             with self.refused(code) as error:
                 self.admin.command(command)
