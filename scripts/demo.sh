@@ -233,6 +233,12 @@ run coffer import iso.languages "$languages" --pointer /639-3 --id-field alpha_3
 run coffer find iso.languages '{"name": "German"}'
 run coffer count iso.languages '{"type": "E"}'
 run coffer find iso.languages '{"scope": "M"}' --sort '{"name": 1}' --limit 3 --projection '{"name": 1}'
+echo "A search index is encrypted like the documents, and forgives typing errors:"
+run coffer search-index create iso.languages '{"mappings": {"fields": {"name": {"type": "string"}}}}'
+run coffer aggregate iso.languages \
+    '[{"$search": {"text": {"path": "name", "query": "pensylvania germen", "fuzzy": {"maxEdits": 1}}}}, {"$limit": 1}]' |
+    tee "$demo/found"
+grep -qF 'Pennsylvania German' "$demo/found" || fail "the search has not found Pennsylvania German"
 
 say "4. Show the members and their keys" "Keys are encrypted on disk, and in plain text only in memory."
 run coffer status

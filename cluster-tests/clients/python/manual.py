@@ -70,9 +70,12 @@ class Terminal:
         raise AssertionError(f"a command has failed with status {self.shell.wait()}")
 
     def follow(self, page, section=None):
+        self.follow_blocks(blocks(page, section))
+
+    def follow_blocks(self, found: list[tuple[str, str]]) -> None:
         """Types commands, saves programs under the name in their first line, and compares output."""
         output = ""
-        for language, text in blocks(page, section):
+        for language, text in found:
             if language == "sh":
                 output = self.type(text)
             elif language == "text":
@@ -96,7 +99,12 @@ def tutorial(stack, terminal):
         ".demo/python/bin/python": sys.executable,
         "npm install --silent --prefix .demo mongodb": 'ln -s "$NODE_PATH" .demo/node_modules',
     }
-    terminal.follow("tutorial.md")
+    *steps, clean_up = blocks("tutorial.md")
+    terminal.follow_blocks(steps)
+    # This page begins with the same demo.
+    terminal.follow("search.md", "A small retrieval application")
+    terminal.follow("search.md", "Managing search indexes")
+    terminal.follow_blocks([clean_up])
     assert not (folder / ".demo").exists()
 
 
