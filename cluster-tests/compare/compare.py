@@ -116,7 +116,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--histories", type=int, help="of watched writes; default: one per 500 commands")
     parser.add_argument("--plans", type=int, help="queries of skewed data; default: one per 200 commands")
     parser.add_argument(
-        "--searches", type=int, help="of text, places and series; default: one per 20 commands"
+        "--searches", type=int, help="of text, places, series, scores and joins; default: one per 20 commands"
     )
     parser.add_argument("--arguments", action="store_true", help="also give every argument wrong values")
     parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])

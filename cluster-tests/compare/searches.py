@@ -1,12 +1,17 @@
-"""Compares text search, geospatial queries and the other kinds of collections. Doubles may differ by 1e-9."""
+"""Compares searches, scores, large joins and the other kinds of collections. Doubles may differ by 1e-9."""
 
 from math import isclose
 from random import Random
 
 from case import Document, Server, text
+from generate.joins import Joins
 from generate.places import Places
 from generate.prose import Prose
 from generate.readings import Readings
+from generate.scores import Scores
+
+Generator = Prose | Places | Readings | Scores | Joins
+KINDS: list[type[Generator]] = [Prose, Places, Places, Readings, Scores, Scores, Joins]
 
 
 def _agree(a: object, b: object) -> bool:
@@ -33,8 +38,7 @@ class SearchComparison:
 
     def run_round(self, name: str, count: int) -> None:
         random = Random(name)
-        kinds: list[type[Prose | Places | Readings]] = [Prose, Places, Places, Readings]
-        generator = random.choice(kinds)(random)
+        generator = random.choice(KINDS)(random)
         for server in self.servers:
             server.set_up([])
         for command in [*generator.setup(), *(generator.command() for _ in range(count))]:

@@ -11,6 +11,7 @@ DATE = datetime(2024, 5, 1, 12, tzinfo=UTC)
 POINT = {"type": "Point", "coordinates": [1, 2]}
 AREA = {"type": "Polygon", "coordinates": [[[0, 0], [9, 0], [0, 9], [0, 0]]]}
 ZONE = {"timezone": "UTC"}
+FUSED: Document = {"combination": {"weights": {"one": 2}}, "scoreDetails": True}
 
 # Operators that take the same, by their names without `$`.
 Table = dict[str, object]
@@ -164,10 +165,16 @@ STAGES: Table = {
     "merge": {"into": {"db": "compare", "coll": "d"}, "on": ["_id"], "let": {"own": 1}}
     | {"whenMatched": [{"$set": {"n": 1}}], "whenNotMatched": "insert"},
     "out": {"db": "compare", "coll": "d"},
+    "rankFusion": {"input": {"pipelines": {"one": [{"$sort": {"n": 1}}]}}, **FUSED},
     "redact": "$$KEEP",
     "replaceRoot": {"newRoot": "$part"},
     "replaceWith sortByCount": "$part",
     "sample": {"size": 1},
+    "score": {"score": 1, "normalization": "sigmoid", "weight": 0.5, "scoreDetails": True},
+    "scoreFusion": {
+        "input": {"pipelines": {"one": [{"$score": {"score": 1}}]}, "normalization": "none"},
+        **FUSED,
+    },
     "setWindowFields": {
         "partitionBy": "$text",
         "sortBy": {"at": 1},
