@@ -7,7 +7,7 @@
 # If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too;
 # likewise views, time series, and text, geospatial and wildcard indexes, a custom role with what a dump brings, and a
 # tenant whose key has two versions, with a converted database. If it can erase tenants, it gets an erased one, and one with a
-# managed key.
+# managed key. If it has search, it gets both kinds of search index, with the answers of searches.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -126,6 +126,19 @@ if coffer tenant erase --help >/dev/null 2>&1; then
         coffer tenant verify-receipt "$work/receipt" --public-key "$work/receipt.pem"; do sleep 1; done
     until coffer tenant show acme | grep 'former keys were destroyed'; do sleep 1; done
 fi
+if coffer run-command shop '{"listSearchIndexes": "orders"}'; then
+    collections+=(shop.passages)
+    # Enough for a block of codes, and for blocks of postings.
+    for number in $(seq 1 300); do
+        printf '{"_id": %d, "text": "running rivers %d", "v": [%d, %d, 1], "odd": %s}\n' \
+            "$number" "$number" "$number" $((number % 13)) "$([ $((number % 2)) = 1 ] && echo true || echo false)"
+    done >"$work/passages"
+    coffer import shop.passages "$work/passages"
+    coffer run-command shop '{"createSearchIndexes": "passages", "indexes": [
+        {"definition": {"analyzer": "lucene.english", "mappings": {"dynamic": true}}},
+        {"name": "near", "type": "vectorSearch", "definition": {"fields": [
+            {"type": "vector", "path": "v", "numDimensions": 3, "similarity": "euclidean"}, {"type": "filter", "path": "odd"}]}}]}'
+fi
 coffer insert gone.documents '{"_id": 1}'
 coffer db drop gone --yes
 coffer keys rotate-master --wait
@@ -162,6 +175,16 @@ if in_transaction 1 shop '"find": "people", "startTransaction": true' && in_tran
     coffer run-command admin '{"setClusterParameter": {"transactionIsolation": {"level": "serializable"}}}'
 else
     echo "this release has no transactions: continuing without one" >&2
+fi
+
+if [[ ${collections[*]} == *shop.passages* ]]; then
+    coffer update shop.passages '{"_id": 7}' '{"$set": {"text": "late rivers", "v": [7, 7, 7]}}'
+    # The document that the test adds changes none of these answers.
+    for stage in '{"$search":{"phrase":{"path":"text","query":"running\u0020river"}}},{"$project":{"score":{"$meta":"searchScore"}}},{"$limit":3}' \
+        '{"$vectorSearch":{"index":"near","path":"v","queryVector":[7,7,6],"filter":{"odd":true},"limit":3,"numCandidates":9}},{"$project":{"score":{"$meta":"vectorSearchScore"}}}'; do
+        asked="{\"aggregate\":\"passages\",\"pipeline\":[$stage],\"cursor\":{}}"
+        echo "shop $asked $(coffer run-command shop "$asked" | tr -d '\n')"
+    done >>"$work/answers.txt"
 fi
 
 # The data must open without its store.

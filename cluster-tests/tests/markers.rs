@@ -31,6 +31,8 @@ struct Markers {
     image: String,
     /// Only in a text index: the document has it in capitals.
     term: String,
+    /// Only in a search index, likewise.
+    word: String,
     /// Only in the definition of a view.
     stage: String,
     measurement: String,
@@ -55,6 +57,7 @@ impl Markers {
             event: marker("Ev"),
             image: marker("Im"),
             term: marker("te"),
+            word: marker("wo"),
             stage: marker("St"),
             measurement: marker("Me"),
             bucket: marker("Bu"),
@@ -74,6 +77,7 @@ impl Markers {
             event,
             image,
             term,
+            word,
             stage,
             measurement,
             bucket,
@@ -90,6 +94,7 @@ impl Markers {
             event,
             image,
             term,
+            word,
             stage,
             measurement,
             bucket,
@@ -156,6 +161,8 @@ async fn write_other_kinds(cluster: &Cluster, markers: &Markers) -> anyhow::Resu
     for command in [
         doc! { "insert": "texts", "documents": [{ "text": markers.term.to_uppercase(), &markers.field: &markers.value }] },
         doc! { "createIndexes": "texts", "indexes": indexes },
+        doc! { "insert": "passages", "documents": [{ "text": markers.word.to_uppercase() }] },
+        doc! { "createSearchIndexes": "passages", "indexes": [{ "definition": { "mappings": { "dynamic": true } } }] },
         doc! { "create": "view", "viewOn": "texts", "pipeline": [{ "$unset": &markers.stage }] },
         doc! { "create": "series", "timeseries": { "timeField": "at", "metaField": "of" } },
         doc! { "insert": "series", "documents": [{ "at": bson::DateTime::now(), "of": &markers.measurement }] },

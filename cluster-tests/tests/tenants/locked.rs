@@ -14,7 +14,7 @@ use super::{
 };
 
 /// Waits until all members have the same hashes of a database.
-async fn assert_equal(cluster: &mut Cluster, database: &str) -> anyhow::Result<()> {
+pub async fn assert_equal(cluster: &mut Cluster, database: &str) -> anyhow::Result<()> {
     let index = cluster.wait_converged(SOON).await?;
     let mut hashes = Vec::new();
     for member in cluster.members() {
@@ -25,7 +25,7 @@ async fn assert_equal(cluster: &mut Cluster, database: &str) -> anyhow::Result<(
 }
 
 /// Waits until the memory of a member no longer has `marker`.
-async fn leaves_memory(cluster: &mut Cluster, member: u64, marker: &str) -> anyhow::Result<()> {
+pub async fn leaves_memory(cluster: &mut Cluster, member: u64, marker: &str) -> anyhow::Result<()> {
     let gone = async || match in_memory(cluster, member, marker).map_err(|error| error.to_string())? {
         found if found.is_empty() => Ok(()),
         found => {

@@ -15,6 +15,8 @@ mod locked;
 mod many;
 mod neighbours;
 mod restores;
+#[cfg(any(feature = "simulation", feature = "bench"))]
+mod search;
 mod services;
 mod speed;
 mod twins;

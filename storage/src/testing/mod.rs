@@ -25,6 +25,7 @@ pub mod replica_set;
 mod replica_set_tests;
 mod rotation_tests;
 mod rules_tests;
+mod search_tests;
 mod seen_metrics;
 mod sequencer_tests;
 mod stream_tests;

@@ -83,7 +83,7 @@ impl Reads {
 }
 
 /// All documents of a cursor, or the error code.
-fn drain(cursor: Result<Cursor, StorageError>, batch: usize) -> Result<Vec<Document>, i32> {
+pub fn drain(cursor: Result<Cursor, StorageError>, batch: usize) -> Result<Vec<Document>, i32> {
     let code = |error: StorageError| error.document_error().unwrap_or_else(|| panic!("{error}")).code;
     let mut cursor = cursor.map_err(code)?;
     let mut documents = Vec::new();

@@ -387,6 +387,28 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         ),
         (doc! { "dropIndexes": "rows", "index": "text_1" }, vec![("dropIndexes", Collection)]),
         (doc! { "listIndexes": "rows" }, vec![("listIndexes", Collection), ("cursor", Fields)]),
+        (
+            doc! { "createSearchIndexes": "rows", "indexes": [{ "definition": { "mappings": {} } }] },
+            vec![
+                ("createSearchIndexes", Collection),
+                ("indexes", Documents),
+                ("indexes.name", Text),
+                ("indexes.type", Text),
+                ("indexes.definition", Any),
+            ],
+        ),
+        (
+            doc! { "updateSearchIndex": "rows", "name": "default", "definition": { "mappings": {} } },
+            vec![("updateSearchIndex", Collection), ("name", Text), ("id", Text), ("definition", Any)],
+        ),
+        (
+            doc! { "dropSearchIndex": "rows", "name": "default" },
+            vec![("dropSearchIndex", Collection), ("name", Text), ("id", Text)],
+        ),
+        (
+            doc! { "listSearchIndexes": "rows" },
+            vec![("listSearchIndexes", Collection), ("name", Text), ("id", Text), ("cursor", Fields)],
+        ),
         (explain(&doc! { "find": "rows" }), vec![("explain.filter", Filter), ("verbosity", Text)]),
         (explain(&doc! { "count": "rows" }), vec![("explain.query", Filter)]),
         (explain(&doc! { "distinct": "rows", "key": "a" }), vec![("explain.query", Filter)]),

@@ -15,6 +15,7 @@ mod kinds;
 mod output;
 mod profiler;
 mod reads;
+mod search;
 mod stock_clients;
 mod tool_options;
 mod validators;

@@ -1,0 +1,263 @@
+//! Search indexes live and go with their tenant: through kills of the leader, a lock, and a restore.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use anyhow::ensure;
+use bson::{Binary, Document, doc, spec::BinarySubtype};
+use coffer_client::tenants::TenantState;
+use coffer_client::{Client, Database, Isolation};
+use coffer_cluster_tests::mongo_connection::MongoConnection;
+use coffer_cluster_tests::wait_for;
+use coffer_testkit::seeded;
+use rand::{Rng, RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::checker::{Backups, in_memory, is_in_files};
+use super::locked::{assert_equal, leaves_memory};
+use super::{REVOKED, SOON, all_are, builder, create, insert, moment, run};
+use crate::key_services::back_up;
+
+const DATABASE: &str = "acme_library";
+const DIMENSIONS: usize = 16;
+
+/// Creates the indexes `NAME_words` and `NAME_vectors`, and waits until all are built.
+async fn create_indexes(database: &Database, name: &str) -> anyhow::Result<()> {
+    let vector =
+        doc! { "type": "vector", "path": "v", "numDimensions": DIMENSIONS as i32, "similarity": "euclidean" };
+    let indexes = vec![
+        doc! { "name": format!("{name}_words"), "definition": { "mappings": { "dynamic": true } } },
+        doc! { "name": format!("{name}_vectors"), "type": "vectorSearch", "definition": { "fields": [vector] } },
+    ];
+    database.run_command(&doc! { "createSearchIndexes": "c", "indexes": indexes }).await?;
+    until_built(database).await
+}
+
+async fn until_built(database: &Database) -> anyhow::Result<()> {
+    let unfinished = [doc! { "$listSearchIndexes": {} }, doc! { "$match": { "status": { "$ne": "READY" } } }];
+    wait_for("the search indexes", SOON, async || match rows(database, &unfinished).await {
+        Ok(left) if left.is_empty() => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await
+}
+
+fn aggregate(pipeline: &[Document], batch_size: i32) -> Document {
+    doc! { "aggregate": "c", "pipeline": pipeline, "cursor": { "batchSize": batch_size } }
+}
+
+async fn rows(database: &Database, pipeline: &[Document]) -> anyhow::Result<Vec<Document>> {
+    let reply = database.run_command(&aggregate(pipeline, 100_000)).await?;
+    let batch = reply.get_document("cursor")?.get_array("firstBatch")?;
+    Ok(batch.iter().filter_map(|row| row.as_document().cloned()).collect())
+}
+
+/// The ids of all matches with their scores, by id.
+fn with_words(name: &str, words: &str) -> [Document; 3] {
+    [
+        doc! { "$search": { "index": format!("{name}_words"), "text": { "path": "text", "query": words } } },
+        doc! { "$project": { "score": { "$meta": "searchScore" } } },
+        doc! { "$sort": { "_id": 1 } },
+    ]
+}
+
+/// The ids of the ten closest with their scores.
+fn closest(name: &str, vector: &[f32], is_exact: bool) -> [Document; 2] {
+    let mut stage =
+        doc! { "index": format!("{name}_vectors"), "path": "v", "queryVector": vector, "limit": 10 };
+    stage.extend(if is_exact {
+        doc! { "exact": true }
+    } else {
+        doc! { "numCandidates": 100 }
+    });
+    [doc! { "$vectorSearch": stage }, doc! { "$project": { "score": { "$meta": "vectorSearchScore" } } }]
+}
+
+fn random_vector(random: &mut impl Rng) -> Vec<f32> {
+    (0..DIMENSIONS).map(|_| random.random()).collect()
+}
+
+fn random_words(random: &mut impl Rng) -> String {
+    let count = random.random_range(1..20);
+    Vec::from_iter((0..count).map(|_| format!("w{}", 300_f64.powf(random.random()) as u32))).join(" ")
+}
+
+fn random_document(random: &mut impl Rng, id: i32) -> Document {
+    doc! { "_id": id, "text": random_words(random), "v": random_vector(random) }
+}
+
+fn random_write(random: &mut impl Rng) -> Document {
+    let id = random.random_range(0..4000);
+    let some = doc! { "_id": { "$gte": id, "$lt": id + 20 } };
+    let update = |statement: Document| doc! { "update": "c", "updates": [statement] };
+    match random.random_range(0..6) {
+        0 | 1 => {
+            let documents = Vec::from_iter((id..id + 20).map(|id| random_document(random, id)));
+            doc! { "insert": "c", "documents": documents, "ordered": false }
+        }
+        2 => update(doc! { "q": { "_id": id }, "u": random_document(random, id), "upsert": true }),
+        3 => update(doc! { "q": some, "u": { "$set": { "text": random_words(random) } }, "multi": true }),
+        4 => update(doc! { "q": some, "u": { "$mul": { "v.0": -1 } }, "multi": true }),
+        _ => doc! { "delete": "c", "deletes": [{ "q": some, "limit": 0 }] },
+    }
+}
+
+/// Counts the plain writes and the transactions that were acknowledged. Others fail: by conflicts, or with their leader.
+async fn write_until(client: &Client, mut random: impl Rng, is_done: &AtomicBool, written: &[AtomicU64; 2]) {
+    while !is_done.load(Relaxed) {
+        let writes = [(); 3].map(|()| random_write(&mut random));
+        let is_aborted = random.random_bool(0.2);
+        let transaction = async {
+            let transaction = client.begin_transaction(Isolation::Snapshot).await?;
+            for write in &writes[1..] {
+                transaction.database(DATABASE).run_command(write).await?;
+            }
+            if is_aborted {
+                transaction.abort().await.map(|()| false)
+            } else {
+                transaction.commit().await.map(|_| true)
+            }
+        };
+        let plain = client.database(DATABASE).run_command(&writes[0]).await;
+        written[0].fetch_add(plain.is_ok().into(), Relaxed);
+        written[1].fetch_add(transaction.await.unwrap_or(false).into(), Relaxed);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_leader() -> anyhow::Result<()> {
+    let random = &mut seeded();
+    let mut cluster = builder("search-kills").start().await?;
+    create(&cluster, "acme").await?;
+    insert(&cluster, DATABASE, (0..3000).map(|id| random_document(random, id)).collect()).await?;
+    let client = cluster.client()?;
+    let database = client.database(DATABASE);
+    let (is_done, written) = (AtomicBool::new(false), [0, 0].map(AtomicU64::new));
+    let progress = async || {
+        let before = written.each_ref().map(|count| count.load(Relaxed));
+        wait_for("writes and transactions", SOON, async || {
+            let has_more =
+                written.iter().zip(before).all(|(count, before)| count.load(Relaxed) > before + 15);
+            if has_more { Ok(()) } else { Err(format!("{written:?}")) }
+        })
+        .await
+    };
+    let kills = async {
+        create_indexes(&database, "old").await?;
+        for round in 0..3 {
+            progress().await?;
+            // A build is under way at each kill.
+            let definition = doc! { "mappings": { "dynamic": true }, "numPartitions": round + 1 };
+            database
+                .run_command(
+                    &doc! { "updateSearchIndex": "c", "name": "old_words", "definition": definition },
+                )
+                .await?;
+            let leader = cluster.leader().await?;
+            cluster.member_mut(leader).kill();
+            progress().await?;
+            cluster.member_mut(leader).start()?;
+            cluster.wait_serving(SOON).await?;
+        }
+        anyhow::Ok(())
+    };
+    let [first, second] =
+        [(); 2].map(|()| write_until(&client, ChaCha8Rng::from_rng(random), &is_done, &written));
+    let kills = async {
+        let result = kills.await;
+        is_done.store(true, Relaxed);
+        result
+    };
+    tokio::join!(kills, first, second).0?;
+
+    create_indexes(&database, "fresh").await?;
+    let mut found = 0;
+    for _ in 0..20 {
+        let (words, vector) = (random_words(random), random_vector(random));
+        let scores = rows(&database, &with_words("fresh", &words)).await?;
+        ensure!(scores == rows(&database, &with_words("old", &words)).await?, "the scores of {words} differ");
+        let exact = rows(&database, &closest("fresh", &vector, true)).await?;
+        assert_eq!(exact, rows(&database, &closest("old", &vector, true)).await?);
+        let approximate = rows(&database, &closest("old", &vector, false)).await?;
+        found += approximate.iter().filter(|row| exact.contains(row)).count();
+    }
+    assert!(found >= 196, "{found} of the 200 closest");
+    run(&cluster, &["validate", &format!("{DATABASE}.c")]).await?;
+    assert_equal(&mut cluster, DATABASE).await?;
+    cluster.finish()
+}
+
+/// Documents have it in capitals, so only the index has it like this.
+const TERM: &str = "zq7onlyacmemayfindthis";
+
+/// Each four bytes are a float. Documents have them as doubles, so only the index has them like this.
+const VECTOR: &str = "q7Z?onl?y-t?he-?ind?ex-?has?-th?is-?vec?tor?-of?-ac?me-?Wd9?3Lm?";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lock_leaves_no_term_and_no_vector_and_a_restore_brings_the_indexes_back() -> anyhow::Result<()> {
+    let random = &mut seeded();
+    let mut cluster = builder("search-lock").start().await?;
+    let key = create(&cluster, "acme").await?;
+    let database = cluster.client()?.database(DATABASE);
+    let vector =
+        Vec::from_iter(VECTOR.as_bytes().as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes)));
+    let marked = |id: i32| doc! { "_id": id, "text": TERM.to_uppercase(), "v": &vector };
+    let documents = (0..3000).map(|id| if id % 500 == 0 { marked(id) } else { random_document(random, id) });
+    insert(&cluster, DATABASE, documents.collect()).await?;
+    create_indexes(&database, "own").await?;
+    let store = back_up(&cluster).await?;
+    insert(&cluster, DATABASE, vec![marked(3000)]).await?;
+    let good = moment(&cluster).await?;
+    let answers = async || {
+        anyhow::Ok([
+            rows(&database, &with_words("own", TERM)).await?,
+            rows(&database, &closest("own", &vector, false)).await?,
+        ])
+    };
+    let expected = answers().await?;
+    assert_eq!(expected.each_ref().map(Vec::len), [7, 10]);
+
+    // Every member searches, and keeps cursors of both kinds on a connection that stays open.
+    assert_equal(&mut cluster, DATABASE).await?;
+    let mut connections = Vec::new();
+    for member in cluster.members() {
+        let mut connection = MongoConnection::open(member.address()).await?;
+        let mut by_binary = closest("own", &vector, true);
+        let binary =
+            Binary { subtype: BinarySubtype::Vector, bytes: [&[0x27, 0], VECTOR.as_bytes()].concat() };
+        by_binary[0].get_document_mut("$vectorSearch")?.insert("queryVector", binary);
+        for pipeline in [&with_words("own", TERM)[..1], &by_binary] {
+            let mut command = aggregate(pipeline, 1);
+            command.extend(doc! { "$db": DATABASE, "$readPreference": { "mode": "nearest" } });
+            connection.run(&command, None).await?;
+        }
+        connections.push(connection);
+    }
+    for marker in [TERM, VECTOR] {
+        assert!(
+            !in_memory(&mut cluster, 1, marker)?.is_empty()
+                && Backups::read(&cluster, &store).await?.show(marker)?
+        );
+    }
+
+    cluster.kms().admin().disable(&key)?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    let refusal = database.run_command(&aggregate(&with_words("own", "w1"), 1)).await.unwrap_err();
+    assert_eq!(refusal.code(), Some(REVOKED));
+    let backups = Backups::read(&cluster, &store).await?;
+    for marker in [TERM, VECTOR] {
+        assert!(!backups.show(marker)?, "{marker}");
+        for member in cluster.ids() {
+            leaves_memory(&mut cluster, member, marker).await?;
+            assert!(!is_in_files(&cluster, member, marker).await?, "{marker}");
+        }
+    }
+
+    cluster.kms().admin().enable(&key)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    assert_eq!(answers().await?, expected);
+    database.run_command(&doc! { "drop": "c" }).await?;
+    run(&cluster, &["tenant", "restore", "acme", "--at", &good, "--yes"]).await?;
+    assert_eq!(answers().await?, expected);
+    run(&cluster, &["backup", "verify"]).await?;
+    cluster.finish_expecting(&["tenant_revoked"])
+}

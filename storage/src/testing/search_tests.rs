@@ -1,0 +1,170 @@
+//! Search indexes follow their documents through builds and refused writes. What they find is tested in `coffer-search`.
+
+use bson::{Document, doc};
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{
+    ChangeSearchIndexes, DeleteDocuments, SearchIndexChange, SearchIndexDefinition, UpdateDocuments,
+    command::Action,
+};
+use coffer_testkit::{
+    planted::{Bug, assert_found},
+    seeded,
+};
+use rand::{Rng, RngExt};
+
+use super::{
+    TestNode,
+    commands::{build_all, bytes, code, create_database, create_indexes, delete, insert, stretch, update},
+    read_tests::drain,
+};
+use crate::engine::{AggregateQuery, Cancel};
+
+/// The collection `c` of a new database.
+struct Texts {
+    node: TestNode,
+    database: u64,
+    _dir: tempfile::TempDir,
+}
+
+impl Texts {
+    fn new(documents: &[Document]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut node = TestNode::open(dir.path(), 1);
+        node.append(openraft::EntryPayload::Blank);
+        let database = node.run(create_database("shop")).database_id;
+        node.run(insert(database, "c", documents));
+        Self { node, database, _dir: dir }
+    }
+
+    fn define(&mut self, change: SearchIndexChange, name: &str, analyzer: &str) {
+        let definition = bytes(&doc! { "analyzer": analyzer, "mappings": { "dynamic": true } });
+        let result = self.node.run(Action::ChangeSearchIndexes(ChangeSearchIndexes {
+            database_id: self.database,
+            collection: "c".to_owned(),
+            change: change.into(),
+            indexes: vec![SearchIndexDefinition {
+                name: name.to_owned(),
+                r#type: "search".to_owned(),
+                definition,
+            }],
+            ..ChangeSearchIndexes::default()
+        }));
+        assert_eq!(result.error, None);
+    }
+
+    fn aggregate(&self, pipeline: Vec<Document>) -> Result<Vec<Document>, i32> {
+        let query = AggregateQuery::new(DatabaseId(self.database), "c", pipeline);
+        drain(self.node.engine.queries().aggregate(query), 1000)
+    }
+
+    /// The ids of the matches with their scores, by id.
+    fn search(&self, index: &str, words: &str) -> Result<Vec<Document>, i32> {
+        self.aggregate(vec![
+            doc! { "$search": { "index": index, "text": { "path": "text", "query": words } } },
+            doc! { "$project": { "score": { "$meta": "searchScore" } } },
+            doc! { "$sort": { "_id": 1 } },
+        ])
+    }
+
+    /// The status of the first index, whether it serves, and how many documents its latest version has.
+    fn status(&self) -> (String, bool, i64) {
+        let row = self.aggregate(vec![doc! { "$listSearchIndexes": {} }]).unwrap().remove(0);
+        let processed = row.get_document("statistics").unwrap().get_i64("processed").unwrap();
+        (row.get_str("status").unwrap().to_owned(), row.get_bool("queryable").unwrap(), processed)
+    }
+
+    fn assert_like_fresh(&mut self, index: &str) {
+        self.define(SearchIndexChange::Create, "fresh", STANDARD);
+        build_all(&mut self.node, 0);
+        let found = self.search(index, "w0 w1 w7").unwrap();
+        assert!(!found.is_empty() && Ok(found) == self.search("fresh", "w0 w1 w7"), "the scores differ");
+        let integrity = self.node.engine.integrity();
+        let report = integrity.validate(DatabaseId(self.database), "c", &Cancel::default()).unwrap().unwrap();
+        assert!(report.get_bool("valid").unwrap(), "{report}");
+    }
+}
+
+const STANDARD: &str = "lucene.standard";
+
+fn words(random: &mut impl Rng) -> String {
+    Vec::from_iter((0..random.random_range(1..8)).map(|_| format!("w{}", random.random_range(0..20))))
+        .join(" ")
+}
+
+#[test]
+fn a_build_under_writes_has_each_document_once() {
+    let random = &mut seeded();
+    let mut texts =
+        Texts::new(&Vec::from_iter((0..2500).map(|id| doc! { "_id": 2 * id, "text": words(random) })));
+    texts.define(SearchIndexChange::Create, "default", STANDARD);
+    assert_eq!(texts.status(), ("BUILDING".to_owned(), false, 1000));
+    assert_eq!(texts.search("default", "w0"), Err(8), "a part of the matches is no answer");
+    let database = texts.database;
+    while let Some(build) = texts.node.engine.catalogs().next_build_stretch() {
+        let some = |remainder: i32| doc! { "_id": { "$mod": [97, remainder] } };
+        let change = update(
+            database,
+            "c",
+            some(random.random_range(0..97)),
+            doc! { "$set": { "text": words(random) } },
+        );
+        let removal = delete(database, "c", some(random.random_range(0..97)));
+        for action in [
+            insert(
+                database,
+                "c",
+                &[doc! { "_id": 2 * random.random_range(0..2500) + 1, "text": words(random) }],
+            ),
+            Action::Update(UpdateDocuments { multi: true, ..change }),
+            Action::Delete(DeleteDocuments { multi: true, ..removal }),
+            Action::BuildIndex(stretch(build, 150)),
+        ] {
+            texts.node.run(action);
+        }
+    }
+    texts.assert_like_fresh("default");
+}
+
+#[test]
+fn a_refused_document_is_not_counted() {
+    let document = |id: i32, serial: i32| doc! { "_id": id, "serial": serial, "text": "w0 w1" };
+    let mut texts = Texts::new(&[document(1, 1), document(2, 5), document(3, 6)]);
+    let database = texts.database;
+    texts.node.run(create_indexes(
+        database,
+        "c",
+        &[doc! { "key": { "serial": 1 }, "name": "serial", "unique": true }],
+    ));
+    texts.define(SearchIndexChange::Create, "default", STANDARD);
+    build_all(&mut texts.node, 0);
+    // Large inserts take a way of their own.
+    for (first, count) in [(10, 1), (100, 500)] {
+        let batch = (first..first + count).map(|id| document(id, id)).chain([document(4, 1)]);
+        texts.node.run(insert(database, "c", &Vec::from_iter(batch)));
+    }
+    // It changes the first document, and fails at the second.
+    let change = update(database, "c", doc! {}, doc! { "$inc": { "serial": 1 }, "$set": { "text": "w7" } });
+    assert_eq!(code(&texts.node.run(Action::Update(UpdateDocuments { multi: true, ..change }))), 11000);
+    assert_eq!(texts.status().2, 504);
+    texts.assert_like_fresh("default");
+}
+
+#[test]
+fn the_old_definition_serves_until_the_new_one_is_built() {
+    let mut texts = Texts::new(&Vec::from_iter((0..1500).map(|id| doc! { "_id": id, "text": "foxes" })));
+    texts.define(SearchIndexChange::Create, "default", STANDARD);
+    build_all(&mut texts.node, 0);
+    texts.define(SearchIndexChange::Update, "default", "lucene.english");
+    texts.node.run(insert(texts.database, "c", &[doc! { "_id": 1500, "text": "fox" }]));
+    assert_eq!(texts.status(), ("BUILDING".to_owned(), true, 1000));
+    assert_eq!(texts.search("default", "fox").unwrap().len(), 1);
+    build_all(&mut texts.node, 0);
+    assert_eq!(texts.status(), ("READY".to_owned(), true, 1501));
+    assert_eq!(texts.search("default", "fox").unwrap().len(), 1501);
+}
+
+#[test]
+fn each_planted_bug_fails_its_test() {
+    assert_found(Bug::SearchBuildCountsTwice, "a_build_under_writes_has_each_document_once");
+    assert_found(Bug::SearchCountsRefused, "a_refused_document_is_not_counted");
+}
