@@ -207,9 +207,10 @@ async fn a_lock_leaves_no_term_and_no_vector_and_a_restore_brings_the_indexes_ba
     let store = back_up(&cluster).await?;
     insert(&cluster, DATABASE, vec![marked(3000)]).await?;
     let good = moment(&cluster).await?;
+    // The buffers of an open gRPC connection keep its last requests, so these contain neither marker.
     let answers = async || {
         anyhow::Ok([
-            rows(&database, &with_words("own", TERM)).await?,
+            rows(&database, &with_words("own", &TERM.to_uppercase())).await?,
             rows(&database, &closest("own", &vector, false)).await?,
         ])
     };

@@ -114,8 +114,8 @@ fn an_insert_equals_its_documents_one_by_one() {
     // One by one, so that buckets show their keys.
     let documents = (0..20).map(|id| Key::documents(CollectionId(id))).collect();
     let entries = (0..20).map(|id| Key::entries(IndexId(id))).collect();
-    let others = [Key::SEQUENCES, Key::COLLECTIONS].into_iter().chain(Key::CATALOG);
-    for prefix in others.map(|kind| vec![kind.to_vec()]).chain([documents, entries]) {
+    let others = [Key::SEQUENCES, Key::COLLECTIONS, Key::OPTIONS, Key::INDEXES];
+    for prefix in others.into_iter().map(|kind| vec![kind.to_vec()]).chain([documents, entries]) {
         let [expected, found] = [&alone, &together].map(|node| {
             let state = state(node, db);
             Vec::from_iter(prefix.iter().flat_map(|prefix| state.with_prefix(prefix)).map(Result::unwrap))

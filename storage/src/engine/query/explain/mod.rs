@@ -183,7 +183,7 @@ impl Queries {
     ) -> Result<Document, StorageError> {
         let pipeline = parse(query)?;
         if let Some(stage) = pipeline.search_stage() {
-            return self.explain_search(database, query, &pipeline, stage, verbosity);
+            return search_stage::explain_search(self, database, query, &pipeline, stage, verbosity);
         }
         let first = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         let collection = query.collection.clone().unwrap_or_default();
