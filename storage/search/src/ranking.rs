@@ -75,11 +75,6 @@ impl Best {
         }
     }
 
-    /// In any order.
-    pub fn hits(&self) -> impl Iterator<Item = &Hit> {
-        self.hits.iter()
-    }
-
     /// The best first.
     pub fn into_sorted(self) -> Vec<Hit> {
         self.hits.into_sorted_vec()

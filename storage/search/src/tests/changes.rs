@@ -35,8 +35,9 @@ fn by_id(mut matches: Matches) -> Matches {
 fn delete_all(index: &mut Index) {
     index.write(index.documents.keys().map(|id| (*id, None)).collect());
     index.verify().unwrap();
-    let left =
-        Vec::from_iter(index.keys.0.keys().filter(|key| key[..] != *keys::TOTALS && key[0] != keys::TAILS));
+    let left = Vec::from_iter(
+        index.keys.values.keys().filter(|key| key[..] != *keys::TOTALS && key[0] != keys::TAILS),
+    );
     assert_eq!(left, Vec::<&Vec<u8>>::new());
 }
 
@@ -117,9 +118,9 @@ fn a_vector_is_found_as_soon_as_it_is_written() {
 #[test]
 fn a_change_of_a_field_that_is_not_indexed_writes_nothing() {
     let mut index = Index::of_vectors(2, "cosine").with([doc! { "v": [1, 2], "views": 1 }]);
-    let before = index.keys.0.clone();
+    let before = index.keys.values.clone();
     index.write([(0, Some(doc! { "views": 2, "v": [1, 2] }))].into());
-    assert!(index.keys.0 == before);
+    assert!(index.keys.values == before);
 }
 
 #[test]
@@ -129,12 +130,12 @@ fn the_verifier_notices_the_loss_of_any_key() {
     let vectors = Index::of_vectors(2, "euclidean")
         .with((0..260).map(|_| doc! { "v": [random.random::<f32>(), 1.0], "tag": 1 }));
     for mut index in [text, vectors] {
-        let mut sample = Vec::from_iter(index.keys.0.keys().cloned());
+        let mut sample = Vec::from_iter(index.keys.values.keys().cloned());
         sample.dedup_by_key(|key| (key[0], key.len()));
         for key in sample {
-            let value = index.keys.0.remove(&key).unwrap();
+            let value = index.keys.values.remove(&key).unwrap();
             assert!(matches!(index.verify(), Err(SearchError::Damaged(_))), "{}", key.escape_ascii());
-            index.keys.0.insert(key, value);
+            index.keys.values.insert(key, value);
         }
         index.verify().unwrap();
     }

@@ -8,7 +8,7 @@ use crate::FORMAT;
 
 fn fingerprint(index: &Index) -> u64 {
     let mut hash = Sha256::new();
-    for part in index.keys.0.iter().flat_map(|(key, value)| [key, value]) {
+    for part in index.keys.values.iter().flat_map(|(key, value)| [key, value]) {
         hash.update((part.len() as u64).to_be_bytes());
         hash.update(part);
     }

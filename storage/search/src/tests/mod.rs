@@ -7,7 +7,11 @@ mod refusals;
 mod scores;
 mod vectors;
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+};
 
 use bson::{Document, doc};
 use coffer_testkit::planted::{Bug, assert_found};
@@ -19,15 +23,19 @@ use crate::{
 };
 
 #[derive(Default)]
-struct Keys(BTreeMap<Vec<u8>, Vec<u8>>);
+struct Keys {
+    values: BTreeMap<Vec<u8>, Vec<u8>>,
+    lookups: AtomicUsize,
+}
 
 impl Store for Keys {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        Ok(self.0.get(key).cloned())
+        self.lookups.fetch_add(1, Relaxed);
+        Ok(self.values.get(key).cloned())
     }
 
     fn scan(&self, range: Range<&[u8]>, _: bool, visit: Visit<'_>) -> Result<()> {
-        let from = |start: Vec<u8>| self.0.range(start..).take_while(|(key, _)| &key[..] < range.end);
+        let from = |start: Vec<u8>| self.values.range(start..).take_while(|(key, _)| &key[..] < range.end);
         let mut rest = from(range.start.to_vec());
         while let Some((key, value)) = rest.next() {
             match visit(key, value)? {
@@ -104,8 +112,8 @@ impl Index {
         assert_eq!(written.len(), count, "a key occurs twice");
         for (key, value) in written {
             match value {
-                Some(value) => self.keys.0.insert(key, value),
-                None => self.keys.0.remove(&key),
+                Some(value) => self.keys.values.insert(key, value),
+                None => self.keys.values.remove(&key),
             };
         }
         for (id, after) in changes {
@@ -165,7 +173,7 @@ impl Index {
     }
 
     fn approximate(&self, vector: &[f32], filter: &Document) -> Matches {
-        self.try_closest(doc! { "queryVector": vector, "numCandidates": 100, "filter": filter }).unwrap()
+        self.try_closest(doc! { "queryVector": vector, "numCandidates": 50, "filter": filter }).unwrap()
     }
 
     /// The share of the ten closest that approximate searches find.

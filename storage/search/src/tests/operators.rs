@@ -186,7 +186,7 @@ fn compound_counts_its_optional_clauses() {
 #[test]
 fn a_dynamic_mapping_leaves_out_the_numbers_of_an_embedding() {
     let index = Index::of_text(doc! { "dynamic": true }).with([doc! { "v": Vec::from_iter(0..384) }]);
-    assert!(index.keys.0.len() < 10, "{}", index.keys.0.len());
+    assert!(index.keys.values.len() < 10, "{}", index.keys.values.len());
 }
 
 #[test]

@@ -117,9 +117,13 @@ fn recall_holds_for_vectors_far_from_zero() {
     let queries = embedder.vectors(random, 10, 20.0);
     for similarity in ["cosine", "dotProduct", "euclidean"] {
         let documents = vectors.iter().map(|vector| doc! { "v": vector });
-        let recall =
-            Index::of_vectors(Embedder::DIMENSIONS, similarity).with(documents).recall(&queries, &doc! {});
+        let mut index = Index::of_vectors(Embedder::DIMENSIONS, similarity).with(documents);
+        *index.keys.lookups.get_mut() = 0;
+        let recall = index.recall(&queries, &doc! {});
         assert!(recall >= 0.98, "{similarity}: {recall}");
+        // With poor codes, a search would keep its recall by scoring most vectors.
+        let lookups = *index.keys.lookups.get_mut() / queries.len();
+        assert!(lookups < 300, "{similarity}: {lookups}");
     }
 }
 
@@ -136,7 +140,7 @@ fn more_candidates_are_scored_where_codes_tell_little() {
         let index = Index::of_vectors(stored[0].len() as i32, "euclidean")
             .with(stored.iter().map(|vector| doc! { "v": vector }));
         let recall = index.recall(queries, &doc! {});
-        assert!(recall >= 0.9, "{} dimensions: {recall}", stored[0].len());
+        assert!(recall >= 0.98, "{} dimensions: {recall}", stored[0].len());
     }
 }
 

@@ -126,7 +126,7 @@ impl<'a> Block<'a> {
         Ok(encode(&mean, &Vec::from_iter(codes), 0))
     }
 
-    /// Offers how close each of its `passing` vectors probably is to a rotated query. For distances, that is half the negative square.
+    /// Offers an optimistic estimate of how close each of its `passing` vectors is to a rotated query. For distances, that is half the negative square.
     pub(super) fn offer_estimates(
         &self,
         field: &VectorField,

@@ -15,6 +15,10 @@ const QUERY_BITS: usize = 3;
 /// The distance between two of those levels that loses least of a normal distribution, in standard deviations.
 const QUERY_STEP: f32 = 0.586;
 
+/// Added to the product of a difference with signs, as a share of the difference's length. The product's error has a standard deviation
+/// of 0.6 of that length, so an estimate is too low for about one vector in ten.
+const OPTIMISM: f32 = 0.75;
+
 /// The level of zero.
 const MIDDLE: f32 = 3.5;
 
@@ -92,6 +96,8 @@ pub struct RoundedQuery {
     planes: Vec<[u64; QUERY_BITS]>,
     /// Turns a product with the levels into an unbiased one with the difference.
     step: f32,
+    /// What [`OPTIMISM`] adds.
+    margin: f32,
 }
 
 impl RoundedQuery {
@@ -101,9 +107,10 @@ impl RoundedQuery {
         let step = QUERY_STEP * (squared_distance / query.len() as f32).sqrt();
         let product = round(mean, query, 1.0 / step.max(f32::MIN_POSITIVE), &mut self.planes);
         self.step = if product > 0.0 { squared_distance / product } else { 0.0 };
+        self.margin = OPTIMISM * squared_distance.sqrt();
     }
 
-    /// Replaces each of `out` by `offset + scale × (difference · signs)` of one vector. `codes` has the first word of every vector, then
+    /// Replaces each of `out` by `offset + scale × (difference · signs + margin)` of one vector. `codes` has the first word of every vector, then
     /// the second one, and so on.
     pub fn estimate(&self, codes: &[[u8; 8]], offsets: &[Encoded], scales: &[Encoded], out: &mut Vec<f32>) {
         out.resize(offsets.len(), 0.0);
@@ -126,7 +133,7 @@ impl RoundedQuery {
     #[inline(always)]
     fn product(&self, distance: u64, offset: Encoded, scale: Encoded) -> f32 {
         let all_agree = MIDDLE * (64 * self.planes.len()) as f32;
-        let product = self.step * (all_agree - distance as i32 as f32);
+        let product = self.step * (all_agree - distance as i32 as f32) + self.margin;
         f32::from_le_bytes(offset) + f32::from_le_bytes(scale) * product
     }
 }

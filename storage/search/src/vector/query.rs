@@ -20,9 +20,6 @@ const MAX_CANDIDATES: u32 = 10_000;
 /// The hits of a search are kept in memory.
 const MAX_EXACT_LIMIT: u32 = 1_000_000;
 
-/// Some clients ask for no more candidates than results. The codes alone would miss too many of the closest.
-const MIN_EXTRA_CANDIDATES: u32 = 20;
-
 /// A filter whose ranges have more distinct values is first tried on the closest documents, before all of them are read.
 const FILTER_LISTS: usize = 10_000;
 
@@ -81,8 +78,7 @@ impl VectorQuery {
             vector: Vector::from_bson(options.need("queryVector")?)
                 .ok_or_else(|| options.wrong("queryVector", "an array of numbers, or a binary vector"))?,
             limit: limit as usize,
-            candidates: candidates
-                .map(|count| count.max(2 * limit).max(limit + MIN_EXTRA_CANDIDATES) as usize),
+            candidates: candidates.map(|count| count as usize),
             filter: Filter::parse(options.document("filter")?.unwrap_or(&Document::new()))?,
         })
     }

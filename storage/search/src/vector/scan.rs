@@ -23,8 +23,8 @@ const CACHED_BYTES: u64 = 16 << 20;
 /// A lookup costs about as much as passing this many vectors in a scan.
 const LOOKUP_COST: u64 = 4;
 
-/// More candidates are scored if one in so many results comes from the worse half of them.
-const RESULTS_PER_SURPRISE: usize = 5;
+/// A scan keeps so many more candidates than are asked for, so that few searches need a second scan.
+const SPARE_CANDIDATES: usize = 150;
 
 /// Beyond so many candidates, a search asks for no more by itself.
 const MAX_RESCORED: usize = 5000;
@@ -55,7 +55,8 @@ impl<'a> Scan<'a> {
             passing.members().filter(|all| all.len() as u64 * LOOKUP_COST <= self.totals.documents)
         {
             let mut best = Best::new(count);
-            return self.look_up(few.iter().copied(), &mut best).map(|()| best.into_sorted());
+            few.iter().try_for_each(|number| self.look_up(*number, &mut best))?;
+            return Ok(best.into_sorted());
         }
         let bytes = self.totals.documents * 4 * self.field.dimensions as u64;
         self.in_morsels(self.totals.last_number, bytes, count, &|numbers, best| {
@@ -63,12 +64,12 @@ impl<'a> Scan<'a> {
         })
     }
 
-    /// The `count` closest among the tail and at least as many `candidates` as asked for, which are the vectors with the best codes.
+    /// The `count` closest among the tail and the vectors with the most promising codes.
     ///
-    /// Codes tell little about vectors that are much closer to each other than to their mean, as in few dimensions or among near
-    /// duplicates. That shows when results come from the worse half of the candidates, and then more are scored.
-    pub fn approximate(&self, passing: &NumberSet, mut candidates: usize, count: usize) -> Result<Vec<Hit>> {
-        if passing.members().is_some_and(|all| all.len() <= candidates) {
+    /// It scores `least` of those, and goes on while the next one may still be among the results. That takes many where codes tell
+    /// little: in few dimensions, and among near duplicates.
+    pub fn approximate(&self, passing: &NumberSet, least: usize, count: usize) -> Result<Vec<Hit>> {
+        if passing.members().is_some_and(|all| all.len() <= least) {
             return self.exact(passing, count);
         }
         let tail = Tail::read(self.store, self.space)?;
@@ -79,37 +80,33 @@ impl<'a> Scan<'a> {
             self.score_range(tail.blocks_end + 1..Number::MAX, passing, false, &mut best)?;
         }
         let mut scored = 0;
+        let mut kept = least + SPARE_CANDIDATES;
         loop {
-            let ranked = self.in_morsels(tail.blocks_end, bytes, candidates, &|numbers, best| {
+            let candidates = self.in_morsels(tail.blocks_end, bytes, kept, &|numbers, best| {
                 self.estimate_range(&query, numbers, passing, best)
             })?;
-            // In order, lookups share more of their way.
-            self.look_up(sorted_numbers(&ranked[scored..]).into_iter(), &mut best)?;
-            scored = ranked.len();
-            let worse_half = sorted_numbers(&ranked[scored / 2..]);
-            let surprises = best.hits().filter(|hit| worse_half.binary_search(&hit.number).is_ok()).count();
-            if scored < candidates
-                || scored >= MAX_RESCORED
-                || surprises < count.div_ceil(RESULTS_PER_SURPRISE)
-            {
+            for candidate in &candidates[scored..] {
+                if scored >= least && self.field.closeness_of_estimate(candidate.score) <= best.threshold() {
+                    return Ok(best.into_sorted());
+                }
+                self.look_up(candidate.number, &mut best)?;
+                scored += 1;
+            }
+            if scored < kept || scored >= MAX_RESCORED {
                 return Ok(best.into_sorted());
             }
-            candidates *= 4;
+            kept = MAX_RESCORED.min(8 * kept);
         }
     }
 
-    fn look_up(&self, numbers: impl Iterator<Item = Number>, best: &mut Best) -> Result<()> {
-        for number in numbers {
-            self.store.check()?;
-            // A document that passes a filter can lack a vector.
-            if let Some(vector) =
-                self.store.get(&keys::numbered(&self.space.prefix(keys::VECTORS), number))?
-            {
-                best.offer(Hit {
-                    score: self.field.closeness(self.space.element, &vector, &self.query)?,
-                    number,
-                });
-            }
+    fn look_up(&self, number: Number, best: &mut Best) -> Result<()> {
+        self.store.check()?;
+        // A document that passes a filter can lack a vector.
+        if let Some(vector) = self.store.get(&keys::numbered(&self.space.prefix(keys::VECTORS), number))? {
+            best.offer(Hit {
+                score: self.field.closeness(self.space.element, &vector, &self.query)?,
+                number,
+            });
         }
         Ok(())
     }
@@ -181,10 +178,4 @@ impl<'a> Scan<'a> {
         });
         all.into_inner().map(Best::into_sorted)
     }
-}
-
-fn sorted_numbers(hits: &[Hit]) -> Vec<Number> {
-    let mut numbers = Vec::from_iter(hits.iter().map(|hit| hit.number));
-    numbers.sort_unstable();
-    numbers
 }

@@ -29,6 +29,11 @@ impl VectorField {
         })
     }
 
+    /// The closeness that an estimate from a block stands for.
+    pub(super) fn closeness_of_estimate(&self, estimate: f32) -> f32 {
+        if self.similarity == Similarity::Euclidean { 2.0 * estimate } else { estimate }
+    }
+
     /// The score that users see for a closeness.
     pub(super) fn score(&self, element: Element, closeness: f32) -> f32 {
         match (self.similarity, element) {
