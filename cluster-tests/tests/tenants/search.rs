@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::checker::{Backups, in_memory, is_in_files};
 use super::locked::{assert_equal, leaves_memory};
-use super::{REVOKED, SOON, all_are, builder, create, insert, moment, run};
+use super::{REVOKED, SOON, all_are, builder, command, create, insert, moment, run};
 use crate::key_services::back_up;
 
 const DATABASE: &str = "acme_library";
@@ -261,4 +261,30 @@ async fn a_lock_leaves_no_term_and_no_vector_and_a_restore_brings_the_indexes_ba
     assert_eq!(answers().await?, expected);
     run(&cluster, &["backup", "verify"]).await?;
     cluster.finish_expecting(&["tenant_revoked"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_greedy_search_ends_at_the_budget_or_at_its_deadline() -> anyhow::Result<()> {
+    let builder =
+        builder("search-greedy").members(1).settings(|settings| _ = settings.text("limits.memory", "1GiB"));
+    let mut cluster = builder.start().await?;
+    create(&cluster, "acme").await?;
+    insert(&cluster, DATABASE, vec![doc! { "text": "w1" }; 60_000]).await?;
+    create_indexes(&cluster.client()?.database(DATABASE), "own").await?;
+    let repeated = |clause: Document, times: usize| {
+        aggregate(
+            &[doc! { "$search": { "index": "own_words", "compound": { "must": vec![clause; times] } } }],
+            1,
+        )
+    };
+
+    // Each clause lists all documents, which takes about 2 GB for all clauses.
+    let reply = command(&cluster, DATABASE, repeated(doc! { "exists": { "path": "text" } }, 4000)).await?;
+    assert_eq!(reply.get_str("codeName")?, "ExceededMemoryLimit", "{reply}");
+    assert!(cluster.member_mut(1).peak_resident_bytes()? < 1280 << 20);
+
+    let mut slow = repeated(doc! { "text": { "path": "text", "query": "w1" } }, 1300);
+    slow.insert("maxTimeMS", 50);
+    assert_eq!(command(&cluster, DATABASE, slow).await?.get_str("codeName")?, "MaxTimeMSExpired");
+    cluster.finish()
 }
