@@ -8,6 +8,7 @@ import java.util.Deque;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.StringJoiner;
+import java.util.regex.Pattern;
 import org.apache.lucene.analysis.Analyzer;
 import org.apache.lucene.analysis.DelegatingAnalyzerWrapper;
 import org.apache.lucene.analysis.LowerCaseFilter;
@@ -15,6 +16,7 @@ import org.apache.lucene.analysis.StopFilter;
 import org.apache.lucene.analysis.StopwordAnalyzerBase;
 import org.apache.lucene.analysis.TokenStream;
 import org.apache.lucene.analysis.en.EnglishPossessiveFilter;
+import org.apache.lucene.analysis.pattern.PatternReplaceFilter;
 import org.apache.lucene.analysis.snowball.SnowballFilter;
 import org.apache.lucene.analysis.standard.StandardTokenizer;
 import org.apache.lucene.document.Document;
@@ -115,6 +117,10 @@ public class Judge {
                 var tokenizer = new StandardTokenizer();
                 TokenStream terms = language.equals("English") ? new EnglishPossessiveFilter(tokenizer) : tokenizer;
                 terms = new StopFilter(new LowerCaseFilter(terms), ((StopwordAnalyzerBase) own).getStopwordSet());
+                if (language.equals("German")) {
+                    // Lucene 8's copy of Snowball lacks the rule that gives "Kenntnisse" the stem of "Kenntnis".
+                    terms = new PatternReplaceFilter(terms, Pattern.compile("nisse[ns]?$"), "nis", false);
+                }
                 return new TokenStreamComponents(tokenizer, new SnowballFilter(terms, language));
             }
         };
