@@ -131,7 +131,8 @@ async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_lea
     insert(&cluster, DATABASE, (0..3000).map(|id| random_document(random, id)).collect()).await?;
     let client = cluster.client()?;
     let database = client.database(DATABASE);
-    let (is_done, written) = (AtomicBool::new(false), [0, 0].map(AtomicU64::new));
+    let is_done = AtomicBool::new(false);
+    let written = [0, 0].map(AtomicU64::new);
     let progress = async || {
         let before = written.each_ref().map(|count| count.load(Relaxed));
         wait_for("writes and transactions", SOON, async || {
@@ -172,7 +173,8 @@ async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_lea
     create_indexes(&database, "fresh").await?;
     let mut found = 0;
     for _ in 0..20 {
-        let (words, vector) = (random_words(random), random_vector(random));
+        let words = random_words(random);
+        let vector = random_vector(random);
         let scores = rows(&database, &with_words("fresh", &words)).await?;
         ensure!(scores == rows(&database, &with_words("old", &words)).await?, "the scores of {words} differ");
         let exact = rows(&database, &closest("fresh", &vector, true)).await?;

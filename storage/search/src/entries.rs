@@ -67,7 +67,7 @@ struct Collector<'d> {
 }
 
 impl Entries {
-    /// Those of an encoded document.
+    /// The entries of an encoded document.
     pub fn of(definition: &Definition, document: &[u8]) -> Result<Self> {
         let mut collector = Collector {
             definition,
@@ -296,7 +296,7 @@ fn is_embedding(array: &RawArray) -> bool {
 impl GramsField {
     /// Passes the parts of a word to `add` until that returns false. Returns whether it has passed all.
     ///
-    /// They include those below the minimal length, with which a query of several words can end.
+    /// Parts below the minimal length are included, because a query of several words can end with one.
     fn each_gram(&self, word: &str, add: &mut dyn FnMut(&str) -> bool) -> bool {
         let word = if self.folds_diacritics { without_diacritics(word) } else { word.into() };
         let mut starts = word.char_indices().map(|(start, _)| start);

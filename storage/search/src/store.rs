@@ -25,13 +25,13 @@ pub trait Store: Sync {
     /// The value of a key.
     ///
     /// # Errors
-    /// Those of the store.
+    /// The store fails.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>>;
 
     /// Visits the keys in `range` in order. A scan that `is_long` should not fill a cache.
     ///
     /// # Errors
-    /// Those of the store, and of `visit`.
+    /// The store or `visit` fails.
     fn scan(&self, range: Range<&[u8]>, is_long: bool, visit: Visit<'_>) -> Result<()>;
 
     /// Called regularly during long work, so that the store can slow it down or end it.

@@ -95,7 +95,7 @@ impl Variables {
         Self { metadata: Some(Arc::new(metadata)), ..self }
     }
 
-    /// That document's metadata of this kind.
+    /// The current document's metadata of this kind.
     pub(crate) fn metadata(&self, kind: Metadata) -> Option<&Bson> {
         self.metadata.as_ref()?.get(kind.name())
     }

@@ -125,7 +125,7 @@ pub trait Host: Clone + Send + 'static {
     ///
     /// # Errors
     ///
-    /// Those of the store, and of the stage's specification.
+    /// The store fails, or the stage's specification is invalid.
     fn search_index(
         &self,
         collection: &str,
@@ -138,7 +138,7 @@ pub trait Host: Clone + Send + 'static {
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// The store fails.
     fn temporary(&self) -> Result<Self::Temporary, Self::Error>;
 
     /// Called for each document that passes: an error cancels the execution, because the caller has disconnected or the

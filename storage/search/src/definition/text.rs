@@ -52,7 +52,7 @@ pub fn parse(definition: &Document) -> Parsed<Definition> {
 }
 
 impl Defaults {
-    /// Those that `options` name. Queries use the analyzer of the index, unless they are given their own.
+    /// The analyzers that `options` name. Queries use the analyzer of the index, unless they are given their own.
     fn with(self, options: &Options<'_>) -> Parsed<Self> {
         let analyzer = Analyzer::parse(options, "analyzer")?;
         Ok(Self {

@@ -39,7 +39,7 @@ impl Tail {
 pub struct VectorChanges {
     /// `None` for one that is deleted.
     after: BTreeMap<Number, Option<Vec<u8>>>,
-    /// Those of them that are stored now.
+    /// The numbers of the changed vectors that are stored now.
     stored: Vec<Number>,
 }
 
