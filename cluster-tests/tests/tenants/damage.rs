@@ -5,7 +5,9 @@ use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::damage::{DamagedFile, EXPECTED_ERRORS, tenant_tables};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 
-use super::{SOON, UNAVAILABLE, all_are, builder, count, create, make_idle, new_key, replace, run};
+use super::{
+    SOON, UNAVAILABLE, all_are, builder, count, create, make_idle, new_key, replace, run, until_purged,
+};
 use crate::key_services::{back_up, backed_up};
 
 fn scrubbing(name: &str) -> ClusterBuilder {
@@ -39,12 +41,8 @@ async fn a_leader_repairs_its_copy_before_it_sends_it_to_new_members() -> anyhow
     write(&cluster, "acme_shop").await?;
     // Shredding it flushes all databases and purges the log.
     run(&cluster, &["db", "drop", "plain", "--yes"]).await?;
+    until_purged(&cluster).await?;
     let leader = cluster.leader().await?;
-    wait_for("the purge", SOON, async || {
-        let status = cluster.member(leader).status().await.map_err(|error| error.to_string())?;
-        if status.purged_index > 0 { Ok(()) } else { Err(format!("{status:?}")) }
-    })
-    .await?;
     let damaged = flip(&cluster, leader).await?;
     for follower in (1..=3).filter(|id| *id != leader) {
         replace(&mut cluster, follower, follower + 3).await?;

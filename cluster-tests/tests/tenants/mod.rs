@@ -101,8 +101,21 @@ async fn make_idle(cluster: &mut Cluster, name: &str, busy_database: &str) -> an
     all_are(cluster, name, TenantState::Idle).await.map(drop)
 }
 
-/// Replaces a member by one that needs a snapshot.
+/// Waits until no member has the start of the log.
+async fn until_purged(cluster: &Cluster) -> anyhow::Result<()> {
+    for member in cluster.members() {
+        wait_for("the purge", SOON, async || {
+            let status = member.status().await.map_err(|error| error.to_string())?;
+            if status.purged_index > 0 { Ok(()) } else { Err(format!("{status:?}")) }
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Replaces a member by one that needs a snapshot. The caller has done something that purges the log.
 async fn replace(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
+    until_purged(cluster).await?;
     cluster.join(new).await?;
     let admin = cluster.client()?.admin();
     let promoted = async || admin.promote_member(new).await.map(drop).map_err(|error| error.to_string());
