@@ -16,8 +16,11 @@ use tokio::time::Instant;
 use super::super::calls::{answered, operator};
 use super::super::{Battlefield, Injection};
 
-/// Timeout for a new member to answer and to catch up with a snapshot of some MiB.
+/// Timeout for a new member to answer, and for each step of its progress.
 const ARRIVES: Duration = Duration::from_secs(12);
+
+/// How long a new member may make progress. No other fault begins or ends meanwhile.
+const CATCHES_UP: Duration = Duration::from_secs(75);
 
 /// How long a removal is retried: several elections.
 const LEAVES: Duration = Duration::from_secs(10);
@@ -85,9 +88,18 @@ pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result
         return Ok(injection);
     }
     let admin = operator(field)?.admin();
-    let by = Instant::now() + ARRIVES;
+    let (last_chance, mut by) = (Instant::now() + CATCHES_UP, Instant::now() + ARRIVES);
+    let mut last_refusal = String::new();
     loop {
-        match answered(admin.promote_member(id).await) {
+        let promoted = answered(admin.promote_member(id).await);
+        // A refusal says how far the member has come.
+        if let Err(Injection::Skipped(refusal)) = &promoted
+            && *refusal != last_refusal
+        {
+            last_refusal.clone_from(refusal);
+            by = last_chance.min(Instant::now() + ARRIVES);
+        }
+        match promoted {
             Ok(_) => return Ok(Injection::Installed(format!("member {id} was added and promoted"))),
             Err(Injection::Skipped(_)) if Instant::now() < by => tokio::time::sleep(PAUSE).await,
             Err(Injection::Skipped(why) | Injection::Unknown(why) | Injection::Installed(why)) => {
