@@ -1,6 +1,7 @@
 //! Tenants on real members. Backlogs, images and power failures are tested in `coffer-storage`.
 
 mod backups;
+mod batches;
 #[cfg(any(feature = "simulation", feature = "bench"))]
 mod checker;
 mod commands;

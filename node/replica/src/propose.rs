@@ -60,17 +60,22 @@ pub struct PartialEffect(Arc<AtomicBool>);
 impl PartialEffect {
     /// `error`, as it is true now.
     pub fn adjust(&self, error: ServiceError) -> ServiceError {
-        if self.0.load(Ordering::Relaxed) { error.after_effect() } else { error }
+        if self.is_set() { error.after_effect() } else { error }
     }
 
     /// As [`PartialEffect::adjust`], for an error of the whole call that says nothing of earlier parts.
     pub fn interrupt(&self, error: ServiceError) -> ServiceError {
         match error {
-            ServiceError::Refused(refusal) if self.0.load(Ordering::Relaxed) => {
+            ServiceError::Refused(refusal) if self.is_set() => {
                 refusal.within("after a part of the write took effect").into()
             }
             error => self.adjust(error),
         }
+    }
+
+    /// Whether a command has taken effect.
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set(&self) {
@@ -153,8 +158,8 @@ impl Proposer {
     }
 
     /// Proposes the next parts of the call's write, all for one database, in as few entries as possible. Returns the
-    /// results of the first ones: it stops before one that needs entries of its own or whose database is gone, and in an
-    /// `ordered` batch after one that fails.
+    /// results of the first ones: it stops before one that needs entries of its own, meets a barrier or finds its database
+    /// gone, and in an `ordered` batch after one that fails.
     ///
     /// # Errors
     /// As [`Proposer::next_parts`].
@@ -170,7 +175,11 @@ impl Proposer {
                 let submitted = self.submit(next, Grouping::Shared { ordered }, false).await?;
                 submitted.results(&self.serving, &self.deadline, Some(&mut self.permit)).await
             };
-            let results = shared.await.map_err(|error| self.after_begin(error))?;
+            let results = match shared.await {
+                // The caller must learn what was done. It meets the barrier when it offers the rest again.
+                Err(ServiceError::Refused(refusal)) if refusal.is_barrier() && !all.is_empty() => break,
+                results => results.map_err(|error| self.after_begin(error))?,
+            };
             if results.first().is_none_or(database_is_gone) {
                 break;
             }

@@ -113,6 +113,20 @@ impl Refusal {
         ErrorCode::is_among(self.code, &transient)
     }
 
+    /// Whether the database's tenant is locked or suspended. The records of earlier tries are then out of reach.
+    pub fn is_lock(&self) -> bool {
+        let locks =
+            [ErrorCode::TenantKeyRevoked, ErrorCode::TenantKeyUnavailable, ErrorCode::TenantSuspended];
+        ErrorCode::is_among(self.code, &locks)
+    }
+
+    /// Whether a lock, a quota or a full disk has kept a write out of the log. Such a barrier can come and go between two
+    /// parts of a call.
+    pub fn is_barrier(&self) -> bool {
+        self.is_lock()
+            || ErrorCode::is_among(self.code, &[ErrorCode::TenantQuotaExceeded, ErrorCode::OutOfDiskSpace])
+    }
+
     /// The same with `what` before the message.
     #[must_use]
     pub fn within(mut self, what: impl fmt::Display) -> Self {
@@ -124,16 +138,8 @@ impl Refusal {
 impl From<DocumentError> for Refusal {
     fn from(error: DocumentError) -> Self {
         let DocumentError { code, code_name, message, details } = error;
-        let of_state = [
-            ErrorCode::TenantKeyRevoked,
-            ErrorCode::TenantKeyUnavailable,
-            ErrorCode::TenantSuspended,
-            ErrorCode::TenantQuotaExceeded,
-            ErrorCode::OutOfDiskSpace,
-        ];
-        let kind =
-            if ErrorCode::is_among(code, &of_state) { RefusalKind::State } else { RefusalKind::Request };
-        Self { kind, code, code_name, message, details: details.into() }
+        let refusal = Self { kind: RefusalKind::Request, code, code_name, message, details: details.into() };
+        if refusal.is_barrier() { Self { kind: RefusalKind::State, ..refusal } } else { refusal }
     }
 }
 

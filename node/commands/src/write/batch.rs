@@ -7,6 +7,8 @@
 //! - A retry proposes the same parts in the same order. So if a later statement creates the database, it is created
 //!   before the first one, which would otherwise find it only in the retry. If no statement creates it, it is looked up
 //!   once for all. Parts are numbered per database.
+//! - A [barrier](Refusal::is_barrier) fails the whole call only if nothing has taken effect. Otherwise it refuses the
+//!   remaining statements of its database.
 
 use std::ops::Range;
 
@@ -139,7 +141,7 @@ pub async fn run_in_databases(
     check_supported(write, count, &statement)?;
     let mut targets: Vec<Target<'_>> = databases
         .iter()
-        .map(|name| Target { name, is_one_of_many: count > 1, is_there: true, next_part: 0, lock: None })
+        .map(|name| Target { name, is_one_of_many: count > 1, is_there: true, next_part: 0, barrier: None })
         .collect();
     // A locked or suspended tenant fails only its own statements, so that the reply can say which of the others were applied.
     let is_split_by_locks = targets.len() > 1 && !write.is_in_transaction();
@@ -157,7 +159,7 @@ pub async fn run_in_databases(
                 }
                 target.check_lock(write);
             }
-            match inserts.filter(|_| target.lock.is_none()) {
+            match inserts.filter(|_| target.barrier.is_none()) {
                 Some(true) => {
                     write.database_or_new(target.name).await?;
                 }
@@ -174,18 +176,40 @@ pub async fn run_in_databases(
         if is_split_by_locks {
             target.check_lock(write);
         }
-        if let Some(refusal) = &target.lock {
-            let refused = next..if ordered { next + 1 } else { end };
-            outcomes.extend(refused.map(|index| Outcome { index, result: Err(refusal.clone()) }));
-        } else {
+        if target.barrier.is_none() {
+            let rules = Rules { ordered, bypass_validation };
             write.commands.swap_part(&mut target.next_part);
-            let applied =
-                run_range(write, target, next..end, ordered, bypass_validation, &statement, &mut outcomes)
-                    .await?;
+            let ran =
+                run_range(write, target, next..end, rules, &statement, &mut outcomes, &mut applied_index);
+            let ran = ran.await;
             write.commands.swap_part(&mut target.next_part);
-            applied_index = applied.max(applied_index);
+            target.barrier = match ran {
+                Ok(()) => barrier_among(&outcomes[before..]).cloned(),
+                Err(ServiceError::Refused(refusal))
+                    if refusal.is_barrier() && (is_split_by_locks || write.has_taken_effect()) =>
+                {
+                    Some(refusal)
+                }
+                Err(error) => return Err(error),
+            };
         }
-        if ordered && outcomes[before..].iter().any(|outcome| outcome.result.is_err()) {
+        let has_ended = |outcomes: &[Outcome]| {
+            ordered && outcomes[before..].iter().any(|outcome| outcome.result.is_err())
+        };
+        if let Some(refusal) = &target.barrier {
+            // An earlier try may have run the statements. Only an error of the whole call lets a driver report that.
+            if refusal.is_lock()
+                && write.commands.can_be_retried()
+                && !is_split_by_locks
+                && !write.has_taken_effect()
+            {
+                return Err(refusal.clone().into());
+            }
+            while outcomes.len() < end && !has_ended(&outcomes) {
+                outcomes.push(Outcome { index: outcomes.len(), result: Err(refusal.clone()) });
+            }
+        }
+        if has_ended(&outcomes) {
             break;
         }
         next = end;
@@ -209,15 +233,26 @@ struct Target<'a> {
     /// Without a database, updates and deletions find nothing, and propose nothing either.
     is_there: bool,
     next_part: u32,
-    /// The error of its tenant's lock. It holds for the rest of the batch, because running statements after skipped ones would
-    /// give them other parts than a retry does.
-    lock: Option<Refusal>,
+    /// The lock, quota or full disk that it has met. It holds for the rest of the batch, because running statements after
+    /// skipped ones would give them other parts than a retry does.
+    barrier: Option<Refusal>,
+}
+
+/// The options that hold for all statements of a batch.
+#[derive(Clone, Copy)]
+struct Rules {
+    ordered: bool,
+    bypass_validation: bool,
+}
+
+fn barrier_among(outcomes: &[Outcome]) -> Option<&Refusal> {
+    outcomes.iter().filter_map(|outcome| outcome.result.as_ref().err()).find(|refusal| refusal.is_barrier())
 }
 
 impl Target<'_> {
     fn check_lock(&mut self, write: &Write) {
-        if self.lock.is_none() {
-            self.lock = write
+        if self.barrier.is_none() {
+            self.barrier = write
                 .check_admitted(self.name)
                 .err()
                 .or_else(|| write.serving.engine.tenants().refusal(self.name))
@@ -243,24 +278,24 @@ fn check_supported(
     })
 }
 
-/// Runs consecutive statements of one database. Returns the log index of the last change.
+/// Runs consecutive statements of one database, until one meets a barrier. Raises `applied_index` to that of the last change.
 async fn run_range(
     write: &mut Write,
     target: &Target<'_>,
     range: Range<usize>,
-    ordered: bool,
-    bypass_validation: bool,
+    Rules { ordered, bypass_validation }: Rules,
     statement: &impl Fn(usize) -> Result<Statement, Refusal>,
     outcomes: &mut Vec<Outcome>,
-) -> Result<u64, ServiceError> {
+    applied_index: &mut u64,
+) -> Result<(), ServiceError> {
     let Target { name: database, is_there, .. } = *target;
     let (mut next, count) = (range.start, range.end);
-    let (mut applied_index, mut offered) = (0, MOST_SHARED);
+    let mut offered = MOST_SHARED;
     while next < count {
         let before = outcomes.len();
         if is_there {
             let rest = next..count.min(next + offered);
-            run_together(write, database, rest, ordered, statement, outcomes, &mut applied_index).await?;
+            run_together(write, database, rest, ordered, statement, outcomes, applied_index).await?;
             let ran = outcomes.len() - before;
             next += ran;
             // Statements that need entries of their own must not cause all later ones to be checked again and again.
@@ -284,7 +319,7 @@ async fn run_range(
                 let batch = InsertBatch::prepare(documents, next, &write.insert_ids(), ordered);
                 let inserted =
                     insert::run(write, database, &collection, &batch, ordered, bypass_validation).await?;
-                applied_index = inserted.applied_index.max(applied_index);
+                *applied_index = inserted.applied_index.max(*applied_index);
                 add_inserts(outcomes, next..next + length, inserted.errors, ordered);
                 next += length;
             }
@@ -294,7 +329,7 @@ async fn run_range(
                     Ok(()) => Ok(CommandResult::default()),
                     Err(error) => Err(error.into()),
                 };
-                outcomes.push(outcome(next, result, &mut applied_index)?);
+                outcomes.push(outcome(next, result, applied_index)?);
                 next += 1;
             }
             Statement::Delete(action) => {
@@ -303,15 +338,16 @@ async fn run_range(
                     Ok(()) => Ok(CommandResult::default()),
                     Err(error) => Err(error.into()),
                 };
-                outcomes.push(outcome(next, result, &mut applied_index)?);
+                outcomes.push(outcome(next, result, applied_index)?);
                 next += 1;
             }
         }
-        if ordered && outcomes[before..].iter().any(|outcome| outcome.result.is_err()) {
+        let last = &outcomes[before..];
+        if barrier_among(last).is_some() || (ordered && last.iter().any(|outcome| outcome.result.is_err())) {
             break;
         }
     }
-    Ok(applied_index)
+    Ok(())
 }
 
 /// Runs the first statements of `rest` while none needs several entries. The others, and those whose database was

@@ -23,7 +23,8 @@ pub async fn run(
     };
     action.database_id = id.0;
     loop {
-        let result = write.next_part(Action::Delete(action.clone())).await?;
+        let result = write.next_part(Action::Delete(action.clone())).await;
+        let result = result.map_err(|error| partly(error, total.deleted, "deleted"))?;
         if database_is_gone(&result) {
             // Dropped under this call: what is left to be done is in the database that has the name now, if any.
             if looked_up_again {

@@ -23,6 +23,7 @@ pub struct Inserted {
 }
 
 /// Inserts the documents of a batch, over as many entries as it takes, and adds what was refused of it before.
+/// A [barrier](Refusal::is_barrier) that comes after the call has taken effect refuses the remaining documents.
 ///
 /// # Errors
 /// Those that are not a single document's.
@@ -52,7 +53,18 @@ pub async fn run(
             ids_ms: write.ids_ms,
             ids_number: write.ids_number,
         };
-        let result = write.next_part(Action::Insert(action)).await?;
+        let result = match write.next_part(Action::Insert(action)).await {
+            Err(ServiceError::Refused(refusal)) if refusal.is_barrier() && write.has_taken_effect() => {
+                let rest = batch.positions[run.start..].iter().map(|position| (*position, refusal.clone()));
+                if ordered {
+                    inserted.errors.extend(rest.take(1));
+                    return Ok(inserted);
+                }
+                inserted.errors.extend(rest);
+                break;
+            }
+            result => result?,
+        };
         if database_is_gone(&result) && lookups < MAX_LOOKUPS {
             lookups += 1;
             id = write.new_database(database).await?;

@@ -91,6 +91,11 @@ impl Write {
         self.transaction.is_some()
     }
 
+    /// Whether a part of it is in effect, so that a refusal of the whole call would be false.
+    fn has_taken_effect(&self) -> bool {
+        !self.is_in_transaction() && self.commands.begun().is_set()
+    }
+
     /// Proposes the next part of the call, or adds it to its transaction. See [`Proposer::next_part`].
     async fn next_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
         match &self.transaction {

@@ -29,7 +29,8 @@ pub async fn run(
     }
     let mut looked_up_again = false;
     loop {
-        let result = write.next_part(Action::Update(action.clone())).await?;
+        let result = write.next_part(Action::Update(action.clone())).await;
+        let result = result.map_err(|error| partly(error, total.modified, "changed"))?;
         if database_is_gone(&result) {
             // Dropped under this call: what is left to be done is in the database that has the name now, if any.
             if looked_up_again {

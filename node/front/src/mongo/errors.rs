@@ -150,6 +150,8 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
         ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
             let labels: &[&str] = match ErrorCode::of(refusal.code) {
                 _ if matches!(error, ServiceError::Transaction(_)) && refusal.is_transient() => &[TRANSIENT],
+                // If this was a retry, drivers report the first error instead, which leaves the outcome open.
+                _ if refusal.is_lock() && not_done.contains(&NO_WRITES) => &[NO_WRITES],
                 Some(ErrorCode::ChangeStreamHistoryLost | ErrorCode::ChangeStreamFatalError) => {
                     &[NOT_RESUMABLE]
                 }
@@ -171,7 +173,7 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
 mod tests {
     use std::time::Duration;
 
-    use coffer_replica::{LeaderHint, NotServing};
+    use coffer_replica::{LeaderHint, NotServing, Refusal};
 
     use super::*;
 
@@ -188,6 +190,7 @@ mod tests {
         let (statement, end) =
             (Attempt { is_statement: true, ..retryable }, Attempt { is_end: true, ..retryable });
         let conflict = || ServiceError::Transaction(coffer_storage::transaction::write_conflict("").into());
+        let locked = || ServiceError::from(Refusal::new(ErrorCode::TenantKeyUnavailable, ""));
         let both = &[RETRYABLE_WRITE, NO_WRITES][..];
         for (error, attempt, code, labels) in [
             (not_leader(), retryable, 10107, both),
@@ -209,6 +212,9 @@ mod tests {
             (overloaded, read, 462, &["SystemOverloadedError", "RetryableError"]),
             (ServiceError::StaleRetryToken, retryable, 225, &[]),
             (ServiceError::DatabaseDropped, retryable, 217, &[]),
+            (locked(), retryable, 770_000_002, &[NO_WRITES]),
+            (locked(), write, 770_000_002, &[]),
+            (locked(), statement, 770_000_002, &[]),
         ] {
             let (found, name, found_labels) = classify(&error, attempt);
             assert_eq!((found, found_labels), (code, labels), "{error:?} {attempt:?}");
