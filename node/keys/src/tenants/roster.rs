@@ -128,12 +128,15 @@ impl<'a> Roster<'a> {
         let engine = &self.serving.engine;
         // Before the records, which then know them all.
         let wanted = engine.tenants().wanted().take();
-        if let Some(records) = engine.system().tenants().ok().filter(|now| !Arc::ptr_eq(now, &self.records)) {
-            self.follow(records);
-        }
+        let changed = engine.system().tenants().ok().filter(|now| !Arc::ptr_eq(now, &self.records));
+        let known_revision = changed.map(|records| self.follow(records));
         wanted.into_iter().filter(|id| !self.handles.contains_key(id)).for_each(|id| self.wakes.add(id));
         while let Some((id, place)) = self.wakes.next() {
             self.wake(id, place);
+        }
+        // Last, or a report would take a new tenant for idle before it is woken.
+        if let Some(revision) = known_revision {
+            self.keys.tenants.known_revision.store(revision, Ordering::Release);
         }
     }
 
@@ -160,7 +163,8 @@ impl<'a> Roster<'a> {
         self.keys.access.config().tenant_keys
     }
 
-    fn follow(&mut self, records: Arc<TenantRecords>) {
+    /// Returns the revision of the newest record, or 0 if there is none.
+    fn follow(&mut self, records: Arc<TenantRecords>) -> u64 {
         let earlier = std::mem::replace(&mut self.records, records.clone());
         let [changed, replaced] = records.changes_since(&earlier);
         let wakes_all = records.all().len() <= self.limit() || changed.len() <= FEW_CHANGES;
@@ -189,12 +193,9 @@ impl<'a> Roster<'a> {
                 drop(spawn_blocking(move || engine.tenants().forget(id)));
             }
         }
-        let known_revision = &self.keys.tenants.known_revision;
-        let newest = changed
-            .iter()
-            .map(|(_, revision)| *revision)
-            .fold(known_revision.load(Ordering::Acquire), u64::max);
-        known_revision.store(if records.all().len() == 0 { 0 } else { newest }, Ordering::Release);
+        let known = self.keys.tenants.known_revision.load(Ordering::Acquire);
+        let newest = changed.iter().map(|(_, revision)| *revision).fold(known, u64::max);
+        if records.all().len() == 0 { 0 } else { newest }
     }
 
     fn wake(&mut self, id: TenantId, place: OwnedSemaphorePermit) {
