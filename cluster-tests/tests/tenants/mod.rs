@@ -196,7 +196,7 @@ pub(crate) async fn receipt(cluster: &Cluster, name: &str) -> anyhow::Result<ser
     receipt::verify(&file, &tenants.policy().await?.receipt_public_key)?.context("the signature is wrong")
 }
 
-/// Kills the leader as soon as it has applied `entries` more entries after `begin`, or when `is_over`. Returns whether it was over.
+/// Kills the leader as soon as it has applied `entries` more entries after `begin`, or when `is_over`. Returns whether it was over before.
 /// All disks are slow meanwhile, so that the kill comes before the next entry is committed.
 async fn kill_leader_after(
     cluster: &mut Cluster,
@@ -212,18 +212,20 @@ async fn kill_leader_after(
     let applied = async || anyhow::Ok(cluster.member(leader).status().await?.applied_index);
     let goal = applied().await? + entries;
     run(cluster, begin).await?;
-    let was_over = tokio::select! {
+    tokio::select! {
         reached = async {
             while applied().await? < goal {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
-            anyhow::Ok(false)
+            anyhow::Ok(())
         } => reached?,
         over = wait_for("the end", SOON, async || {
             let details = tenants.describe(begin[2]).await.map_err(|error| error.to_string())?.tenants.remove(0);
-            if is_over(&details) { Ok(true) } else { Err(format!("{details:?}")) }
+            if is_over(&details) { Ok(()) } else { Err(format!("{details:?}")) }
         }) => over?,
-    };
+    }
+    // A busy machine may see the end first, although the goal came before it.
+    let was_over = applied().await? < goal;
     cluster.member_mut(leader).kill();
     for member in cluster.members().iter().filter(|member| member.id() != leader) {
         member.chaos("disk heal").await?;
