@@ -71,7 +71,7 @@ pub use engine::{
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
-pub use instance::{APPLY_STALLS, DamageReport, RepairStage};
+pub use instance::{APPLY_STALLS, DamageReport, RepairStage, opener::remove_tree};
 pub use legacy::{needs_wider_limits, required_feature};
 pub use log::{LogStore, PeerMemory, WallClock, went_back};
 pub use options::{OPEN_DATABASE_BYTES, StorageOptions};

@@ -148,3 +148,20 @@ async fn no_reader_sees_a_mix_when_the_leader_is_killed_after_any_entry_of_a_res
     }
     cluster.finish()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_survives_a_power_loss_right_after_it() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-restore-power").members(1).chaos_build().start().await?;
+    set_rule(&cluster).await?;
+    insert(&cluster, "acme_shop", vec![doc! {}]).await?;
+    back_up(&cluster).await?;
+    let good = moment(&cluster).await?;
+    for seed in 0..3 {
+        insert(&cluster, "acme_shop", vec![doc! {}]).await?;
+        run(&cluster, &["tenant", "restore", "acme", "--at", &good, "--yes"]).await?;
+        cluster.member_mut(1).power_loss(seed).await?;
+        cluster.start_all()?;
+        assert_eq!(count(&cluster, "acme_shop").await?, Ok(1), "seed {seed}");
+    }
+    cluster.finish()
+}

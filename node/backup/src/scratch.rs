@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use coffer_archive::ArchiveError;
+use coffer_disk::Disk;
 use coffer_keyring::kms::{
     EncryptionContext, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped,
 };
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId};
-use coffer_storage::{Restoration, StorageError, StorageOptions};
+use coffer_storage::{Restoration, StorageError, StorageOptions, remove_tree};
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
@@ -32,12 +33,20 @@ pub struct Scratch {
     folder: Folder,
 }
 
-struct Folder(PathBuf);
+struct Folder {
+    path: PathBuf,
+    disk: Arc<dyn Disk>,
+}
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(%error, path = %self.0.display(), "can't delete a temporary restore");
+        // Through the disk that wrote the files, which keeps track of them in a chaos build. One sync is enough for all.
+        let removed = remove_tree(&ScratchDisk(self.disk.clone()), &self.path);
+        if let Err(error) = removed {
+            tracing::warn!(%error, path = %self.path.display(), "can't delete a temporary restore");
+        } else if let Some(parent) = self.path.parent() {
+            // If it fails, a crash can bring back only files that nobody can read.
+            drop(self.disk.sync_dir(parent));
         }
     }
 }
@@ -51,17 +60,18 @@ impl Scratch {
         let path = parent.join(format!("restore-{:016x}", rand::random::<u64>()));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&path);
         created.map_err(|error| StorageError::io(format!("create {}", path.display()), error))?;
-        let (folder, cmk) = (Folder(path), KeyName::parse(NO_KEY).expect("the constant is an ARN"));
+        let mut options = StorageOptions::new(&path);
+        let folder = Folder { path, disk: options.disk.clone() };
+        let cmk = KeyName::parse(NO_KEY).expect("the constant is an ARN");
         let params = KeystoreParams {
             cluster: ClusterId::generate(),
             member: MemberId(1),
             region: cmk.region().clone(),
             cmk,
         };
-        let mut options = StorageOptions::new(&folder.0);
         options.disk = Arc::new(ScratchDisk(options.disk));
         let keyring = futures::executor::block_on(Keyring::create_on(
-            &folder.0.join("keystore.json"),
+            &folder.path.join("keystore.json"),
             params,
             &Forgetful::default(),
             options.disk.clone(),
@@ -76,11 +86,11 @@ impl Scratch {
     /// It is.
     pub fn check_room(&self, reserve: u64) -> Result<()> {
         let free =
-            rustix::fs::statvfs(&self.folder.0).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+            rustix::fs::statvfs(&self.folder.path).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         if free.is_ok_and(|free| free < KEPT_FREE.saturating_add(reserve)) {
             let why = format!(
                 "less than 1 GiB beyond the reserve is free in {}, where the data is restored first",
-                self.folder.0.display()
+                self.folder.path.display()
             );
             return Err(ArchiveError::System(why).into());
         }

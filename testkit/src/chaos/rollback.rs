@@ -109,7 +109,8 @@ fn put_names(
         if entry.is_none() && seen.get(path) == Some(&Some(Entry::Dir)) {
             match fs::remove_dir(path) {
                 Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
-                other => other?,
+                // A directory that was changed without this disk would be a bug, which the path helps to find.
+                other => other.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?,
             }
         }
     }
