@@ -1,12 +1,12 @@
 //! A lock or a quota in the middle of a batch: the reply says exactly what was done.
 
-use bson::{Binary, Document, doc, spec::BinarySubtype};
+use bson::{Document, doc};
 use coffer_client::Isolation;
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::mongo_connection::Refusal;
 use coffer_cluster_tests::{Cluster, wait_for};
-use rand::RngExt;
 
+use super::limits::fill_quota;
 use super::{OVER_QUOTA, REVOKED, SOON, all_are, builder, command, count, create, insert, run, set_rule};
 
 /// The position and the code of each failed operation.
@@ -32,7 +32,8 @@ async fn matching(cluster: &Cluster, filter: &Document) -> anyhow::Result<i32> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_refuses_only_the_operations_that_have_not_run() -> anyhow::Result<()> {
     let cluster = builder("tenant-batch-lock").members(1).start().await?;
-    let (key, client) = (create(&cluster, "acme").await?, cluster.client()?);
+    let key = create(&cluster, "acme").await?;
+    let client = cluster.client()?;
     let marks = |mark: &str| doc! { "mark": mark };
     let update = |id: i32| doc! { "q": { "_id": id }, "u": { "$set": marks("update") }, "upsert": true };
     let delete = |id: i32| doc! { "q": { "_id": id }, "limit": 1 };
@@ -102,16 +103,8 @@ async fn a_batch_that_a_quota_has_stopped_runs_each_operation_once_in_its_retry(
     set_rule(&cluster).await?;
     insert(&cluster, "acme_shop", vec![doc! { "spare": true }; 4]).await?;
     run(&cluster, &["tenant", "set", "acme", "--quota", "1MiB"]).await?;
-    let (filler, mut random) =
-        (cluster.client()?.database("acme_shop").collection("filler"), coffer_testkit::seeded());
-    wait_for("a refusal", SOON, async || {
-        let bytes = Vec::from_iter((0..500_000).map(|_| random.random::<u8>()));
-        match filler.insert_one(doc! { "noise": Binary { subtype: BinarySubtype::Generic, bytes } }).await {
-            Err(error) if error.code() == Some(OVER_QUOTA) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    })
-    .await?;
+    let filler = cluster.client()?.database("acme_shop").collection("filler");
+    fill_quota(&filler).await?;
 
     let delete = doc! { "delete": 0, "filter": { "spare": true } };
     let operations = vec![delete.clone(), doc! { "insert": 0, "document": {} }, delete];

@@ -1,12 +1,29 @@
 //! What a tenant may do: its sign-up, its login, its quota and its suspension.
 
 use bson::{Binary, doc};
+use coffer_client::Collection;
 use coffer_client::tenants::{is_erased, total_usage};
 use coffer_cluster_tests::wait_for;
 use futures::future::try_join_all;
 use rand::RngExt;
 
 use super::{OVER_QUOTA, SOON, SUSPENDED, builder, command, count, insert, run, set_rule, until_details};
+
+/// Inserts random bytes until the quota of the tenant refuses them.
+pub(super) async fn fill_quota(collection: &Collection) -> anyhow::Result<()> {
+    let mut random = coffer_testkit::seeded();
+    wait_for("a refusal", SOON, async || {
+        let bytes = Vec::from_iter((0..500_000).map(|_| random.random::<u8>()));
+        match collection
+            .insert_one(doc! { "noise": Binary { subtype: bson::spec::BinarySubtype::Generic, bytes } })
+            .await
+        {
+            Err(error) if error.code() == Some(OVER_QUOTA) => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    })
+    .await
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_login_covers_exactly_its_tenant_and_never_the_next_holder_of_the_name() -> anyhow::Result<()> {
@@ -78,19 +95,8 @@ async fn a_quota_refuses_only_growth_and_deletes_end_the_refusal() -> anyhow::Re
     insert(&cluster, "acme_shop", vec![doc! {}]).await?;
     run(&cluster, &["tenant", "set", "acme", "--quota", "2MiB"]).await?;
     let client = cluster.client()?;
-    let mut random = coffer_testkit::seeded();
     let shop = client.database("acme_shop").collection("c");
-    wait_for("a refusal", SOON, async || {
-        let bytes = Vec::from_iter((0..500_000).map(|_| random.random::<u8>()));
-        match shop
-            .insert_one(doc! { "noise": Binary { subtype: bson::spec::BinarySubtype::Generic, bytes } })
-            .await
-        {
-            Err(error) if error.code() == Some(OVER_QUOTA) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    })
-    .await?;
+    fill_quota(&shop).await?;
     let details = until_details(&cluster, "acme", |_| true).await?;
     assert!(details.usage.as_ref().is_some_and(|usage| usage.stored_bytes >= 2 << 20), "{details:?}");
     assert!(count(&cluster, "acme_shop").await?.is_ok_and(|count| count > 4));

@@ -88,7 +88,8 @@ pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result
         return Ok(injection);
     }
     let admin = operator(field)?.admin();
-    let (last_chance, mut by) = (Instant::now() + CATCHES_UP, Instant::now() + ARRIVES);
+    let final_deadline = Instant::now() + CATCHES_UP;
+    let mut deadline = Instant::now() + ARRIVES;
     let mut last_refusal = String::new();
     loop {
         let promoted = answered(admin.promote_member(id).await);
@@ -97,11 +98,11 @@ pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result
             && *refusal != last_refusal
         {
             last_refusal.clone_from(refusal);
-            by = last_chance.min(Instant::now() + ARRIVES);
+            deadline = final_deadline.min(Instant::now() + ARRIVES);
         }
         match promoted {
             Ok(_) => return Ok(Injection::Installed(format!("member {id} was added and promoted"))),
-            Err(Injection::Skipped(_)) if Instant::now() < by => tokio::time::sleep(PAUSE).await,
+            Err(Injection::Skipped(_)) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
             Err(Injection::Skipped(why) | Injection::Unknown(why) | Injection::Installed(why)) => {
                 field.remove_later(id);
                 return Ok(Injection::Unknown(format!(
