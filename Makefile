@@ -59,7 +59,7 @@ OUT ?= soak
 # `make scale`: the modules of cluster-tests/tests/scale and of admin/tests/served/scale.
 STEP ?= spread slow_link large_load aging $(if $(shell command -v "$(MONGOD)"),mongodb) full_set full_spread
 # `make upgrade`: the last release.
-RELEASED ?= 99b7a349
+RELEASED ?= 7ea94d0e
 SIMULATIONS := verdicts storage keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.
