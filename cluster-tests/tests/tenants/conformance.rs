@@ -79,6 +79,12 @@ async fn aws() -> anyhow::Result<()> {
         trust(&cluster, "former", trusted);
         all_are(&cluster, "acme", state).await?;
     }
+    // The tenant's role may not call DescribeKey, so members can't read why AWS refuses the key.
+    cluster.aws().owner().schedule_key_deletion(&former);
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    cluster.aws().owner().cancel_key_deletion(&former);
+    cluster.aws().owner().enable_key(&former);
+    all_are(&cluster, "acme", TenantState::Open).await?;
     write(&cluster, "acme").await?;
     let earlier = back_up_twice(&cluster).await?;
 

@@ -77,6 +77,9 @@ async fn ask(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
 ///
 /// Tenants allow only Encrypt and Decrypt, and pay for each call. Encrypt shows the key's newest version and whether that
 /// version is disabled. AWS is not asked to encrypt, because a key there has one state for all its versions.
+///
+/// If the key's state forbids a call, the probe also asks for that state. A role that may not read the state then counts as denied, as in
+/// [`probe`]. Otherwise a scheduled deletion or deleted key material would look like an outage for ever.
 pub(crate) async fn probe_and_unwrap(kms: &dyn Kms, wrap: &WrapInfo) -> (ProbeOutcome, Option<Plaintext>) {
     let region = &wrap.region;
     let deadline = match log_in(kms, region).await {
@@ -93,7 +96,11 @@ pub(crate) async fn probe_and_unwrap(kms: &dyn Kms, wrap: &WrapInfo) -> (ProbeOu
     let (stored, newest) =
         tokio::join!(within(deadline, stored_wrap(kms, wrap, region, &wrap.cmk)), within(deadline, encrypt));
     let errors = [stored.as_ref().err(), newest.as_ref().err()];
-    let mut outcome = judge(wrap, region, errors.into_iter().flatten().cloned().map(Err), None);
+    let description = match errors.into_iter().flatten().any(is_of_unknown_state) {
+        true => Some(within(deadline, kms.describe(region, &wrap.cmk)).await),
+        false => None,
+    };
+    let mut outcome = judge(wrap, region, errors.into_iter().flatten().cloned().map(Err), description);
     outcome.current_key_material_id = newest.ok().flatten();
     // A wrap whose version was never recorded counts as stale, so that a rewrap records it.
     outcome.stale_wrap =
@@ -170,7 +177,7 @@ fn judge(
         }
         let error = with_state(error, outcome.key_state.as_ref());
         let mut verdict = Verdict::from(error.class);
-        if unreadable && error.code == INVALID_STATE && error.key_state.is_none() {
+        if unreadable && is_of_unknown_state(&error) {
             // The key's state forbids the call, and DescribeKey is denied: a scheduled deletion must not count as an
             // outage.
             verdict = Verdict::Denied;
@@ -182,6 +189,11 @@ fn judge(
         outcome.verdict = outcome.verdict.max(verdict);
     }
     outcome
+}
+
+/// Whether the key's state forbade the call, and the error doesn't say which state the key has.
+fn is_of_unknown_state(error: &KmsError) -> bool {
+    error.code == INVALID_STATE && error.key_state.is_none()
 }
 
 /// The state is more precise than `DisabledException`, and explains `KMSInvalidStateException`.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use coffer_keyring::WrapInfo;
 use coffer_keyring::doubles::{
     KmsDouble,
     KmsTurn::{self, Answer, Fail, Hang, Lie},
 };
 use coffer_keyring::health::{PROBE_LIMIT, Verdict, probe};
 use coffer_keyring::kms::{KeyState, Region};
+use coffer_keyring::{TenantId, TenantKey, WrapInfo};
 use coffer_verdict::{Event, Machine, Observation, Policy, Stance, Stop, WatchedKey};
 
 use crate::world::World;
@@ -147,6 +147,25 @@ async fn the_gravest_finding_counts() {
     // The key's state determines the meaning of the error.
     let invalid = [Answer, Fail("KMSInvalidStateException"), Answer, Answer];
     assert_eq!(scripted(&world, &wrap, invalid).await, (Verdict::Denied, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenants_key_in_a_forbidding_state_is_denied_although_its_role_may_not_describe_the_key() {
+    let world = World::new();
+    let tenant = TenantId(7);
+    let wrapped = TenantKey::generate(tenant).unwrap().wrap(&world.kms, &world.cmk).await.unwrap();
+    for (decrypt, describe, verdict) in [
+        ("KMSInvalidStateException", Fail("AccessDeniedException"), Verdict::Denied),
+        ("KMSInvalidStateException", Hang, Verdict::Unreachable),
+        // The key is enabled again by the time that its state is read.
+        ("KMSInvalidStateException", Answer, Verdict::NoVerdict),
+        ("KMSInternalException", Fail("AccessDeniedException"), Verdict::Unreachable),
+    ] {
+        let script = [Answer, Answer, Fail(decrypt), describe];
+        let kms = KmsDouble::new(&world.kms, |call, _: &Region| script[call as usize]);
+        let (outcome, key) = TenantKey::probe(tenant, &kms, &world.cmk, &wrapped).await;
+        assert_eq!((outcome.verdict, key.is_some()), (verdict, false), "{decrypt}, {describe:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

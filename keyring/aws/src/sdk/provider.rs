@@ -83,11 +83,6 @@ impl AwsKms {
         Ok(Self { transport, credentials: CredentialStore::new(OwnCredentials::new(base), role) })
     }
 
-    /// Whether public addresses are rejected.
-    pub fn requires_private_network(&self) -> bool {
-        self.transport.config().require_private_network
-    }
-
     /// Sends a request, and retries it if KMS rejected the credentials and others are available.
     async fn call<T, F>(&self, region: &Region, once: impl Fn(Client) -> F + Sync) -> Result<T, KmsError>
     where
