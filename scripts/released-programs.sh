@@ -11,7 +11,7 @@ rm -rf "$folder/source"
 mkdir -p "$folder/source/.cargo"
 git archive "$commit" | tar -x -C "$folder/source"
 # Its own crates are compiled without the optimiser, in a fraction of the time.
-git grep -h -m1 '^name = "coffer-' "$commit" -- '*/Cargo.toml' ':!fuzz/Cargo.toml' ':!cluster-tests/clients' |
+git grep -h -m1 '^name = "coffer-' "$commit" -- '*/Cargo.toml' ':!*fuzz/Cargo.toml' ':!cluster-tests/clients' |
     sed -E 's/name = "(.*)"/[profile.dev.package.\1]\nopt-level = 0/' >>"$folder/source/.cargo/config.toml"
 # With the examples, dependencies have the features of tests, so some of them are already compiled.
 (cd "$folder/source" && CARGO_INCREMENTAL=0 cargo build --locked --workspace --features coffer-cluster-tests/chaos \

@@ -3,7 +3,7 @@
 //! Entries go through the state machine as openraft delivers them: decoded, with a log that reports them as durable.
 //! `retried` includes a retry id, as the driver's writes do.
 
-#[path = "../document/benches/support/mod.rs"]
+#[path = "../../document/benches/support/mod.rs"]
 mod shared;
 mod support;
 

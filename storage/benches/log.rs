@@ -3,7 +3,7 @@
 //! `synced` waits until each batch is on stable storage, like consecutive writes; it mostly measures the disk of the
 //! temporary directory (`TMPDIR`). `unsynced` doesn't wait; the sync thread syncs in the background.
 
-#[path = "../document/benches/support/mod.rs"]
+#[path = "../../document/benches/support/mod.rs"]
 mod shared;
 mod support;
 

@@ -1,7 +1,7 @@
 //! Encrypted files compared with plain ones, without RocksDB and without syncs: the processor time of encryption. The
 //! lower bound is AES-256-GCM alone on the same bytes.
 
-#[path = "../document/benches/support/mod.rs"]
+#[path = "../../document/benches/support/mod.rs"]
 mod shared;
 mod support;
 

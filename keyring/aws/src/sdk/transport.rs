@@ -54,10 +54,6 @@ impl Transport {
         Self { http, config, clock: Clock::default(), environment: OnceCell::new() }
     }
 
-    pub(super) fn config(&self) -> &AwsKmsConfig {
-        &self.config
-    }
-
     pub(super) fn clock(&self) -> &Clock {
         &self.clock
     }

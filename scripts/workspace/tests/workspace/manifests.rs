@@ -5,7 +5,7 @@ use crate::cargo;
 
 #[test]
 fn every_manifest_finds_its_workspace() {
-    for folder in ["fuzz/targets", "fuzz", ".", "cluster-tests/clients/rust"] {
+    for folder in ["cluster-tests/fuzz/targets", "cluster-tests/fuzz", ".", "cluster-tests/clients/rust"] {
         let manifest = format!("{folder}/Cargo.toml");
         cargo(&["metadata", "--no-deps", "--format-version", "1", "--manifest-path", &manifest]);
     }

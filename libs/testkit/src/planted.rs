@@ -102,15 +102,15 @@ pub enum Bug {
     TenantPeerIgnored,
     /// `keyring/verdict/src/tenant.rs`: an outage counts as a denial.
     TenantOutageLocks,
-    /// `storage/search/src/update.rs`: an update leaves the old vector and its code in the index.
+    /// `document/search/src/update.rs`: an update leaves the old vector and its code in the index.
     SearchKeepsOldVector,
-    /// `storage/search/src/vector/scan.rs`: the vectors that are in no block yet are not searched.
+    /// `document/search/src/vector/scan.rs`: the vectors that are in no block yet are not searched.
     SearchSkipsTail,
-    /// `storage/search/src/vector/query.rs`: the filter is applied to the closest documents, after the limit.
+    /// `document/search/src/vector/query.rs`: the filter is applied to the closest documents, after the limit.
     SearchFiltersAfterLimit,
-    /// `storage/search/src/vector/block.rs`: codes are taken around zero instead of the mean of their block.
+    /// `document/search/src/vector/block.rs`: codes are taken around zero instead of the mean of their block.
     SearchOmitsMean,
-    /// `storage/search/src/text/scorer.rs`: a word claims a lower bound on its scores than it has.
+    /// `document/search/src/text/scorer.rs`: a word claims a lower bound on its scores than it has.
     SearchBoundTooLow,
     /// `storage/src/engine/evaluate/search_changes.rs`: a write enters a document that the build has yet to reach.
     SearchBuildCountsTwice,

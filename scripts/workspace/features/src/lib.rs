@@ -5,4 +5,4 @@
 //! crates and their test libraries. Selecting it enables all their features, yet builds none of them, because it has no tests.
 //!
 //! No crate depends on this one, so shipped programs and users of the driver don't get the features of tests.
-//! `workspace/tests/workspace/features.rs` checks that the list in `Cargo.toml` is complete.
+//! `scripts/workspace/tests/workspace/features.rs` checks that the list in `Cargo.toml` is complete.

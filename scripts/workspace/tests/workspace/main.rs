@@ -14,7 +14,7 @@ use toml::Table;
 
 /// A path relative to the root of the repository.
 fn in_root(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }
 
 fn manifest(folder: &str) -> Table {

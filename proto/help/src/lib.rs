@@ -9,7 +9,7 @@ pub const fn page(code: HelpCode) -> &'static str {
     macro_rules! pages {
         ($($variant:ident $code:literal $slug:literal $title:literal $remedy:literal;)*) => {
             match code {
-                $(HelpCode::$variant => include_str!(concat!("../../docs/help/", $code, ".md")),)*
+                $(HelpCode::$variant => include_str!(concat!("../../../docs/help/", $code, ".md")),)*
             }
         };
     }

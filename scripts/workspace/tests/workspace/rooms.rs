@@ -183,7 +183,7 @@ fn the_modules_of_the_commands_use_only_the_floors_below_them() {
 fn only_one_type_and_the_legacy_modules_compare_versions() {
     let is_version =
         |word: &str| word.ends_with("feature") || word.contains("FEATURE") || word.contains(".since()");
-    for path in ["storage/src", "storage/document/src", "node"] {
+    for path in ["storage/src", "document/src", "node"] {
         for (module, code) in modules(&in_root(path), &[]) {
             if module.iter().any(|name| ["legacy", "testing", "tests"].contains(&name.as_str()))
                 || module == ["raft_types", "feature"]

@@ -6,14 +6,14 @@ use crate::manifest;
 
 /// The folders of the crates, from the ground up; those on one floor do not know each other.
 const FLOORS: [&[&str]; 15] = [
-    &["memory", "proto/codes"],
-    &["proto", "wire", "tls", "disk"],
-    &["storage/document", "testkit", "help", "outgoing"],
+    &["libs/memory", "proto/codes"],
+    &["proto", "proto/wire", "libs/tls", "libs/disk"],
+    &["document", "libs/testkit", "proto/help", "libs/http"],
     &["keyring"],
-    &["storage/search"],
-    &["migrate"],
+    &["document/search"],
+    &["client/migrate"],
     &["storage", "client", "keyring/aws", "keyring/services", "keyring/verdict"],
-    &["node/replica", "archive", "admin"],
+    &["node/replica", "node/archive", "admin"],
     &["node/keys"],
     &["node/access"],
     &["node/commands"],
@@ -62,7 +62,7 @@ fn dependents(folder: &'static str) -> Vec<&'static str> {
 
 #[test]
 fn help_pages_aws_and_verdicts_rebuild_neither_storage_nor_the_replica() {
-    assert_eq!(dependents("help"), ["client", "admin"]);
+    assert_eq!(dependents("proto/help"), ["client", "admin"]);
     for folder in ["keyring/aws", "keyring/verdict"] {
         let rebuilt = dependents(folder);
         assert!(rebuilt.contains(&"node/keys"), "{folder}: {rebuilt:?}");

@@ -11,7 +11,7 @@ const SECTIONS: [&str; 5] =
     ["What happened", "What Coffer does", "What to do", "How to verify", "AWS details"];
 
 fn pages() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/help")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/help")
 }
 
 #[test]
