@@ -41,7 +41,8 @@ pub struct App {
 impl App {
     /// Reads the local files, and contacts nobody.
     pub fn open(config: Config) -> Result<Arc<Self>, String> {
-        let (key, config) = (RecordsKey::load(&config.records.key_file)?, Arc::new(config));
+        let key = RecordsKey::load(&config.records.key_file)?;
+        let config = Arc::new(config);
         let local = Arc::new(StateDir::open(&config.state_dir, key.clone())?);
         let database =
             Database::connect(&config, key.clone()).map_err(|problem| format!("[records]: {problem}"))?;

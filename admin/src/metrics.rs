@@ -51,12 +51,15 @@ impl Samples {
 }
 
 pub fn page(scope: &Scope) -> String {
-    let (app, mut samples, mut page) = (&scope.app, Samples::default(), String::new());
+    let app = &scope.app;
+    let mut samples = Samples::default();
+    let mut page = String::new();
     samples.add("build_info", &[("version", env!("CARGO_PKG_VERSION"))], 1);
     samples.add("records_available", &[], app.records.available().is_ok().into());
     samples.add("activity_writable", &[], (!app.activity.is_failing()).into());
     for siem in &app.siems {
-        let (progress, labels) = (siem.progress.lock().clone(), [("siem", siem.name.as_str())]);
+        let progress = siem.progress.lock().clone();
+        let labels = [("siem", siem.name.as_str())];
         samples.add("siem_waiting", &labels, progress.waiting.try_into().unwrap_or(usize::MAX));
         samples.add("siem_lag_seconds", &labels, progress.lag_seconds(Moment::now()).try_into().unwrap_or(0));
     }

@@ -77,7 +77,8 @@ async fn bring_forward(database: &Database, copies: Vec<Organization>) -> Result
     for id in stored.into_keys() {
         restored.push(database.read(id).await?);
     }
-    let (author, mut all_lost) = (Author { name: "An operator".to_owned(), address: None }, Vec::new());
+    let author = Author { name: "An operator".to_owned(), address: None };
+    let mut all_lost = Vec::new();
     for mut copy in copies {
         let empty = Organization::new(copy.id);
         let record = restored.iter().find(|record| record.id == copy.id).unwrap_or(&empty);
@@ -99,7 +100,8 @@ async fn bring_forward(database: &Database, copies: Vec<Organization>) -> Result
 fn credentials_for(config: &Config, certs: &Path) -> Result<String> {
     let ca = certs.join(CA_FILE);
     let ca = fs::read(&ca).map_err(|error| format!("can't read {}: {error}", ca.display()))?;
-    let (own, names) = (config.records.credentials.clone(), config.credential_names());
+    let own = config.records.credentials.clone();
+    let names = config.credential_names();
     let has_ca = |name: &String| {
         fs::read(config.credentials_dir.join(name).join(CA_FILE)).is_ok_and(|known| known == ca)
     };

@@ -67,14 +67,16 @@ pub async fn serve(config: Config) -> Result<(), String> {
     let app = App::open(config)?;
     let [terminate, interrupt] = [SignalKind::terminate(), SignalKind::interrupt()]
         .map(|kind| signal(kind).map_err(|error| error.to_string()));
-    let (mut terminate, mut interrupt) = (terminate?, interrupt?);
+    let mut terminate = terminate?;
+    let mut interrupt = interrupt?;
     let listener = TcpListener::bind(app.config.listen)
         .await
         .map_err(|error| format!("can't listen on {}: {error}", app.config.listen))?;
     if app.records.refresh().await.is_ok() && app.records.all().is_empty() {
         tracing::warn!("nobody can sign in yet: run `coffer-admin add-owner`");
     }
-    let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+    let tasks = TaskTracker::new();
+    let stop = CancellationToken::new();
     let mut background = tasks.spawn(background::run(app.clone(), stop.clone()));
     let server =
         Arc::new(Server { api: Api::new(app.clone()), console: Console::new(app.clone())?, tasks, stop });
@@ -106,7 +108,8 @@ fn set_limits() {
 
 impl Server {
     async fn accept(self: &Arc<Self>, listener: TcpListener, mut tls: WebsiteTls, config: &Config) {
-        let (mut shares, mut reload) = (HashMap::<IpAddr, Weak<()>>::new(), interval(CERTIFICATE_PERIOD));
+        let mut shares = HashMap::<IpAddr, Weak<()>>::new();
+        let mut reload = interval(CERTIFICATE_PERIOD);
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,

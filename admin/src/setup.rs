@@ -26,7 +26,8 @@ pub async fn init(path: &Path, init: &Init) -> Result<String> {
     if path.exists() {
         return Err(format!("{} already exists: edit it, or choose another --config", path.display()).into());
     }
-    let (directory, text) = (path.parent().unwrap_or(Path::new("")), filled_template(init));
+    let directory = path.parent().unwrap_or(Path::new(""));
+    let text = filled_template(init);
     let config = Config::parse(&text, directory)?;
     let own_ca = directory.join("website-ca");
     match &init.set.certs {
@@ -84,8 +85,10 @@ pub async fn enroll(config: &Config, name: &str, set: &ReplicaSet) -> Result<Str
     if !is_plain_name(name) {
         return Err("the name may have letters, digits, `-` and `_`".into());
     }
-    let (authority, directory) = (Authority::open(certs)?, config.credentials_dir.join(name));
-    let (ca, certificate) = (fs::read(certs.join(CA_FILE))?, config.certificate_file(name));
+    let authority = Authority::open(certs)?;
+    let directory = config.credentials_dir.join(name);
+    let ca = fs::read(certs.join(CA_FILE))?;
+    let certificate = config.certificate_file(name);
     if fs::read(directory.join(CA_FILE)).is_ok_and(|known| known != ca) {
         return Err(format!(
             "{} belongs to another CA: choose another name, or remove it",
@@ -126,7 +129,8 @@ pub async fn enroll(config: &Config, name: &str, set: &ReplicaSet) -> Result<Str
 }
 
 pub async fn add_owner(config: &Config, owner: &Owner) -> Result<String> {
-    let (email, name) = (model::email(&owner.email)?, model::name(&owner.organization)?);
+    let email = model::email(&owner.email)?;
+    let name = model::name(&owner.organization)?;
     let records =
         Records::new(Database::connect(config, RecordsKey::load(&config.records.key_file)?)?, None)?;
     let explained = |problem: Problem| format!("{problem} {}", problem.cause);

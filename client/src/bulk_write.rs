@@ -88,7 +88,9 @@ impl Collection {
         options: BulkWriteOptions,
     ) -> Result<BulkWriteResult> {
         let mut result = BulkWriteResult::default();
-        let (mut batch, mut bytes, mut start) = (Vec::new(), 0, 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        let mut start = 0;
         let mut writes = writes.into_iter().enumerate().peekable();
         while let Some((position, write)) = writes.next() {
             let operation = operation(write, position)?;

@@ -438,7 +438,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_refusal_that_no_member_wrote_takes_back_no_earlier_try() {
-        let (cut, denied) = (Status::unavailable("cut"), Status::permission_denied("says the proxy"));
+        let cut = Status::unavailable("cut");
+        let denied = Status::permission_denied("says the proxy");
         let error = write_answered(vec![denied.clone()]).await;
         assert!(matches!(error, Error::Refused { .. }), "{error}");
         let error = write_answered(vec![cut.clone(), denied]).await;

@@ -110,7 +110,8 @@ impl ChangeStream {
                 State::Closed => return Poll::Ready(Ok(None)),
                 State::Waiting(next) => next,
                 State::Open(call) => {
-                    let (source, position) = (self.source.clone(), self.position.clone());
+                    let source = self.source.clone();
+                    let position = self.position.clone();
                     Box::pin(async move { source.next(*call, &position).await })
                 }
             };

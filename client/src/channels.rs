@@ -134,7 +134,8 @@ mod tests {
 
     #[tokio::test]
     async fn cursors_beyond_those_of_a_connection_get_another() {
-        let (channels, options) = (Channels::default(), ClientOptions::new(["127.0.0.1:9"]));
+        let channels = Channels::default();
+        let options = ClientOptions::new(["127.0.0.1:9"]);
         let count = || channels.open()["127.0.0.1:9"].len();
         assert!(channels.get("no address", &options).is_err());
         channels.get("127.0.0.1:9", &options).unwrap();

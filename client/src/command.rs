@@ -123,8 +123,8 @@ impl Sender {
         let document = Document::from_reader(answer.reply.as_ref())
             .map_err(|error| Error::BadAnswer(format!("the reply to a command is invalid BSON: {error}")))?;
         if let Some(error) = first_write_error(&document) {
-            let (code, message) =
-                (error.get_i32("code").unwrap_or(0), error.get_str("errmsg").unwrap_or_default());
+            let code = error.get_i32("code").unwrap_or(0);
+            let message = error.get_str("errmsg").unwrap_or_default();
             self.note_refusal(code, error.get_str("codeName").unwrap_or("WriteError"), message);
         }
         Ok(Reply { document, applied_index: answer.applied_index })

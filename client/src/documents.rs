@@ -59,7 +59,8 @@ impl Sender {
     /// Notes that a batch has had a refused document, which aborts a transaction.
     pub(crate) fn note_refusal(&self, code: i32, code_name: &str, message: &str) {
         if let Some(transaction) = &self.transaction {
-            let (code_name, message) = (code_name.to_owned(), message.to_owned());
+            let code_name = code_name.to_owned();
+            let message = message.to_owned();
             transaction.fail(Error::Refused { code, code_name, message, help_code: None });
         }
     }

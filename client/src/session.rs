@@ -87,7 +87,8 @@ mod tests {
     #[test]
     fn concurrent_writes_have_a_session_each() {
         let pool = SessionPool::default();
-        let (a, b) = (pool.lease(), pool.lease());
+        let a = pool.lease();
+        let b = pool.lease();
         assert_ne!(a.token().session_id, b.token().session_id);
         assert_eq!(a.token().session_id.len(), 16);
     }

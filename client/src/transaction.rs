@@ -63,7 +63,8 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn begin_transaction(&self, isolation: Isolation) -> Result<Transaction> {
-        let (caller, mut session) = (self.caller.clone(), self.caller.sessions.lease());
+        let caller = self.caller.clone();
+        let mut session = self.caller.sessions.lease();
         let isolation = match isolation {
             Isolation::Snapshot => v1::Isolation::Snapshot,
             Isolation::Serializable => v1::Isolation::Serializable,
@@ -78,7 +79,8 @@ impl Client {
         let id = begin.await?;
         let metadata =
             id.parse().map_err(|_| Error::BadAnswer("the id of a transaction is not ASCII".to_owned()))?;
-        let (session, unanswered) = (Mutex::new(Some(session)), AtomicUsize::new(0));
+        let session = Mutex::new(Some(session));
+        let unanswered = AtomicUsize::new(0);
         Ok(Transaction(Arc::new(Shared {
             caller,
             id,
@@ -115,7 +117,8 @@ impl Client {
         F: FnMut(Transaction) -> Fut,
         Fut: Future<Output = Result<T>>,
     {
-        let (until, mut backoff) = (Instant::now() + RETRY_FOR, Backoff::new(PAUSES.0, PAUSES.1));
+        let until = Instant::now() + RETRY_FOR;
+        let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
         loop {
             let transaction = self.begin_transaction(isolation).await?;
             let result = match work(transaction.clone()).await {
@@ -222,7 +225,8 @@ impl Drop for Shared {
         if self.session.get_mut().is_some()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            let (caller, id) = (self.caller.clone(), std::mem::take(&mut self.id));
+            let caller = self.caller.clone();
+            let id = std::mem::take(&mut self.id);
             runtime.spawn(async move { abort(&caller, &id).await });
         }
     }

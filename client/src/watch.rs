@@ -157,7 +157,8 @@ impl Collection {
         pipeline: impl IntoIterator<Item = Document>,
         options: WatchOptions,
     ) -> Result<ChangeStream> {
-        let (database, collection) = (named(&self.database)?, named(self.name())?);
+        let database = named(&self.database)?;
+        let collection = named(self.name())?;
         open(&self.sender, database, collection, pipeline.into_iter().collect(), options).await
     }
 }

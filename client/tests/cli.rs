@@ -274,7 +274,8 @@ async fn operators_see_tables_and_programs_json() {
 
 #[tokio::test]
 async fn members_that_differ_end_with_1() {
-    let (one, two) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let one = FakeMember::start(1).await;
+    let two = FakeMember::start(2).await;
     two.follow(&one, 1);
     out(&run(&one, &["insert", "d.c", "{}"]).await);
     let both = format!("{},{}", one.address, two.address);

@@ -140,7 +140,8 @@ async fn a_doubled_name_changes_nothing() {
 #[tokio::test]
 async fn an_import_stores_all_but_what_cannot_be_stored() {
     let folder = tempfile::tempdir().unwrap();
-    let (file, rest) = (folder.path().join("x.json"), folder.path().join("rest.json"));
+    let file = folder.path().join("x.json");
+    let rest = folder.path().join("rest.json");
     let lines: Vec<String> = (1..=260)
         .map(|id| match id {
             101 => "{\"_id\": [1], \"n\": 101}".to_owned(),

@@ -29,7 +29,8 @@ pub async fn run_on(members: &[&FakeMember], arguments: &[&str]) -> Output {
 
 /// A leader and its follower.
 pub async fn pair() -> (FakeMember, FakeMember) {
-    let (leader, follower) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let leader = FakeMember::start(1).await;
+    let follower = FakeMember::start(2).await;
     follower.follow(&leader, 1);
     let members = [(1, &leader), (2, &follower)].map(|(id, member)| Member {
         id,
@@ -236,7 +237,8 @@ async fn a_refused_change_lists_what_is_wrong_and_ends_with_1() {
     });
     let output = run_on(&[&leader], &["kms", "set-cmk", CMK]).await;
     assert_eq!(output.status.code(), Some(1));
-    let (shown, said) = (text(&output.stdout), text(&output.stderr));
+    let shown = text(&output.stdout);
+    let said = text(&output.stderr);
     assert!(shown.contains("the key is disabled (CK0001; see `coffer explain CK0001`)"), "{shown}");
     assert!(shown.contains("warning") && shown.contains("absent"), "{shown}");
     assert_eq!(

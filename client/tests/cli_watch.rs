@@ -25,7 +25,8 @@ async fn watching(member: &FakeMember) -> (Child, BufReader<ChildStdout>) {
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    let (mut lines, mut first) = (BufReader::new(child.stdout.take().unwrap()), String::new());
+    let mut lines = BufReader::new(child.stdout.take().unwrap());
+    let mut first = String::new();
     lines.read_line(&mut first).await.unwrap();
     assert_eq!(first, line(1));
     (child, lines)

@@ -38,7 +38,8 @@ fn batch(ids: std::ops::Range<i32>, applied_index: u64) -> FindResponse {
 
 #[tokio::test]
 async fn a_write_follows_the_leader_and_remembers_it() {
-    let (follower, leader) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let follower = FakeMember::start(1).await;
+    let leader = FakeMember::start(2).await;
     // The follower's own status is outdated: it still reports itself as the leader.
     follower.on_insert([Step::Fail(not_leader(Some((2, &leader.address))))]);
     let client = client([follower.address.as_str()], PATIENT);
@@ -51,7 +52,8 @@ async fn a_write_follows_the_leader_and_remembers_it() {
 
 #[tokio::test]
 async fn a_leader_that_may_not_be_learned_is_found_among_the_endpoints() {
-    let (first, second) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let first = FakeMember::start(1).await;
+    let second = FakeMember::start(2).await;
     first.follow(&second, 4);
     second.set_status(|status| {
         status.term = 4;
@@ -75,8 +77,9 @@ async fn a_leader_that_may_not_be_learned_is_found_among_the_endpoints() {
 
 #[tokio::test]
 async fn a_client_stays_with_the_replica_set_that_it_met() {
-    let (leader, follower, stranger) =
-        (FakeMember::start(1).await, FakeMember::start(2).await, FakeMember::start(3).await);
+    let leader = FakeMember::start(1).await;
+    let follower = FakeMember::start(2).await;
+    let stranger = FakeMember::start(3).await;
     follower.follow(&leader, 4);
     follower.set_status(|status| status.cluster_id = "ours".into());
     leader.set_status(|status| (status.cluster_id, status.term) = ("ours".into(), 4));
@@ -93,7 +96,8 @@ async fn a_client_stays_with_the_replica_set_that_it_met() {
 
 #[tokio::test]
 async fn a_stale_leader_loses_to_the_higher_term() {
-    let (stale, leader) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let stale = FakeMember::start(1).await;
+    let leader = FakeMember::start(2).await;
     leader.set_status(|status| status.term = 9);
     let client = client([stale.address.as_str(), leader.address.as_str()], PATIENT);
     client.database("d").collection("c").insert_one(doc! {}).await.unwrap();
@@ -119,7 +123,8 @@ async fn a_write_is_retried_with_the_same_token_and_the_same_id() {
 
     collection.insert_one(doc! { "a": 2 }).await.unwrap();
     let tokens = member.tokens();
-    let (first, next) = (&tokens[0], &tokens[5]);
+    let first = &tokens[0];
+    let next = &tokens[5];
     assert_eq!((first.session_id.len(), &first.session_id), (16, &next.session_id));
     assert_eq!((first.sequence, next.sequence), (1, 2));
 }
@@ -167,7 +172,8 @@ async fn a_refusal_is_final() {
 
 #[tokio::test]
 async fn sealed_members_are_reported_as_such() {
-    let (one, two) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let one = FakeMember::start(1).await;
+    let two = FakeMember::start(2).await;
     for member in [&one, &two] {
         member.set_status(|status| {
             status.state = MemberState::Sealed.into();
@@ -197,7 +203,8 @@ async fn sealed_members_are_reported_as_such() {
 
 #[tokio::test]
 async fn an_unreachable_set_is_reported_with_every_endpoint() {
-    let (one, two) = (nobody(), nobody());
+    let one = nobody();
+    let two = nobody();
     let client = client([one.as_str(), two.as_str()], Duration::from_millis(300));
     let error = client.database("d").collection("c").insert_one(doc! {}).await.unwrap_err();
     let Error::Unreachable { endpoints, .. } = &error else { panic!("{error}") };
@@ -386,7 +393,8 @@ async fn a_local_read_needs_no_leader() {
 
 #[tokio::test]
 async fn a_status_of_all_shows_learned_and_dead_members() {
-    let (one, two) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let one = FakeMember::start(1).await;
+    let two = FakeMember::start(2).await;
     let gone = nobody();
     two.follow(&one, 1);
     let members = [(1, &one.address), (2, &two.address), (3, &gone)].map(|(id, address)| Member {
@@ -418,7 +426,8 @@ async fn a_mistake_is_found_before_anything_is_sent() {
 
 #[tokio::test]
 async fn what_changes_keys_goes_to_the_leader_and_once() {
-    let (leader, other) = (FakeMember::start(1).await, FakeMember::start(2).await);
+    let leader = FakeMember::start(1).await;
+    let other = FakeMember::start(2).await;
     other.follow(&leader, 1);
     let keys = client([other.address.as_str(), &leader.address], PATIENT).key_admin();
     assert_eq!(keys.rotate_master_key(Some(2)).await.unwrap(), 7);

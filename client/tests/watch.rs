@@ -46,7 +46,8 @@ async fn a_stream_starts_on_the_leader_and_continues_on_another_member() {
         // The call ends without a reason.
         None,
     ] {
-        let (leader, follower) = (FakeMember::start(1).await, FakeMember::start(2).await);
+        let leader = FakeMember::start(1).await;
+        let follower = FakeMember::start(2).await;
         follower.follow(&leader, 1);
         let call = leader.watches.answer([Ok(response(&[1, 2], 3))]);
         let _open = follower.watches.answer([Ok(response(&[4], 4))]);
@@ -64,8 +65,9 @@ async fn a_stream_starts_on_the_leader_and_continues_on_another_member() {
 
 #[tokio::test]
 async fn silent_and_busy_members_are_left() {
-    let (silent, busy, last) =
-        (FakeMember::start(1).await, FakeMember::start(2).await, FakeMember::start(3).await);
+    let silent = FakeMember::start(1).await;
+    let busy = FakeMember::start(2).await;
+    let last = FakeMember::start(3).await;
     let left = silent.watches.answer([Ok(response(&[], 1))]);
     busy.watches.answer([Err(failure(Code::ResourceExhausted, "OVERLOADED", &[]))]);
     let _open = last.watches.answer([Ok(response(&[2], 2))]);

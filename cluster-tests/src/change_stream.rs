@@ -76,7 +76,8 @@ impl<S: Stream> ChangeStream<S> {
         let reply = connection.run(&command, None).await?;
         let namespace = reply.get_document("cursor")?.get_str("ns")?;
         let (database, collection) = namespace.split_once('.').context("a namespace without a dot")?;
-        let (database, collection) = (database.to_owned(), collection.to_owned());
+        let database = database.to_owned();
+        let collection = collection.to_owned();
         let mut stream = Self { connection, cursor: 0, database, collection, token: String::new() };
         let events = stream.receive(&reply, "firstBatch")?;
         Ok((stream, events))
@@ -107,7 +108,8 @@ impl<S: Stream> ChangeStream<S> {
     /// # Errors
     /// As [`ChangeStream::open`], or if they don't arrive within a minute.
     pub async fn take(&mut self, count: usize) -> anyhow::Result<Vec<Document>> {
-        let (began, mut events) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut events = Vec::new();
         while events.len() < count {
             ensure!(began.elapsed() < ARRIVAL, "only {} of {count} events arrived", events.len());
             events.extend(self.more(i32::try_from(count - events.len())?, None).await?);

@@ -83,7 +83,8 @@ mod tests {
     #[test]
     fn a_folder_is_copied_whole_and_replaces_what_was_there() {
         let dir = tempfile::tempdir().unwrap();
-        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        let from = dir.path().join("from");
+        let to = dir.path().join("to");
         fs::create_dir_all(from.join("deep")).unwrap();
         fs::write(from.join("deep/file"), "12345").unwrap();
         fs::create_dir_all(&to).unwrap();

@@ -73,7 +73,8 @@ impl Member {
         settings: Settings,
     ) -> anyhow::Result<Self> {
         fs::create_dir_all(folder.join("logs")).with_context(|| format!("creating {}", folder.display()))?;
-        let (logs, refusals) = (Vec::new(), Vec::new());
+        let logs = Vec::new();
+        let refusals = Vec::new();
         let member = Self {
             id,
             address,

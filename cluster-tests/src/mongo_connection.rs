@@ -146,7 +146,9 @@ impl<S: Stream> MongoConnection<S> {
         let mut prefix = [0; PREFIX_BYTES];
         self.stream.read_exact(&mut prefix).await.context("waiting for a reply")?;
         let field = |index: usize| i32::from_le_bytes(prefix.as_chunks().0[index]);
-        let (length, response_to, op_code) = (usize::try_from(field(0))?, field(2), field(3));
+        let length = usize::try_from(field(0))?;
+        let response_to = field(2);
+        let op_code = field(3);
         ensure!(
             (PREFIX_BYTES..=MAX_MESSAGE_BYTES).contains(&length) && (response_to, op_code) == (id, OP_MSG),
             "unexpected start of a reply: {prefix:02x?}"
@@ -182,7 +184,9 @@ pub fn message(id: i32, command: &Document, sequence: Option<Sequence<'_>>) -> a
 /// # Errors
 /// If the message exceeds 2 GiB.
 pub fn raw_message(id: i32, command: &RawDocument) -> anyhow::Result<Vec<u8>> {
-    let (length, response_to, flags) = (0, 0, 0);
+    let length = 0;
+    let response_to = 0;
+    let flags = 0;
     let mut bytes = [length, id, response_to, OP_MSG, flags].map(i32::to_le_bytes).concat();
     bytes.push(0);
     bytes.extend(command.as_bytes());

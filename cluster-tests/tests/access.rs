@@ -88,7 +88,8 @@ async fn users_survive_a_crash_and_are_audited_without_their_secrets() -> anyhow
     cluster.start_all()?;
     cluster.wait_serving(SOON).await?;
 
-    let (file, insert) = (cluster.folder().join("password"), ["insert", "payroll_of_2026.rows", "{}"]);
+    let file = cluster.folder().join("password");
+    let insert = ["insert", "payroll_of_2026.rows", "{}"];
     fs::write(&file, format!("\u{feff}{PASSWORD}\r\n"))?;
     let ada = cluster.cli().env("COFFER_USER", "ada").env("COFFER_PASSWORD_FILE", &file);
     ada.run(&insert).await?.succeeded()?;
@@ -101,7 +102,8 @@ async fn users_survive_a_crash_and_are_audited_without_their_secrets() -> anyhow
     cluster.coffer(&["audit", "verify"]).await?.succeeded()?;
 
     cluster.stop_all().await?;
-    let (access, key_events) = (logged(&cluster, "audit-access")?, logged(&cluster, "audit")?);
+    let access = logged(&cluster, "audit-access")?;
+    let key_events = logged(&cluster, "audit")?;
     for event in ["logged_in", "login_failed", "call_refused", "user_changed"] {
         ensure!(access.contains(event) && !key_events.contains(event), "{event}: {access}");
     }
@@ -213,7 +215,8 @@ async fn a_stream_over_the_set_needs_a_right_and_shows_the_collection_of_a_privi
     assert_eq!(refusal_code(&refused), UNAUTHORIZED, "{refused:#}");
 
     cluster.coffer(&["user", "grant", "CN=app", "watcher@shop"]).await?.succeeded()?;
-    let (mut set, client) = (watch(&cluster, Scope::Set).await?, cluster.client()?);
+    let mut set = watch(&cluster, Scope::Set).await?;
+    let client = cluster.client()?;
     for (database, collection) in [("shop", "secrets"), ("stock", "rows"), ("shop", "rows")] {
         client.database(database).collection(collection).insert_one(doc! {}).await?;
     }

@@ -129,7 +129,8 @@ async fn a_member_serves_wherever_its_credentials_are_from() -> anyhow::Result<(
     let given = json!({
         "Version": 1, "AccessKeyId": "ASIAPROCESS", "SecretAccessKey": "s", "SessionToken": "t", "Expiration": LATER,
     });
-    let (script, runs) = (slow.join("credentials.sh"), slow.join("runs"));
+    let script = slow.join("credentials.sh");
+    let runs = slow.join("runs");
     write(&script, &format!("echo run >>{}\nsleep 5\necho '{given}'\n", runs.display()))?;
     write(&slow.join(".aws/config"), &format!("[default]\ncredential_process = sh {}\n", script.display()))?;
 
@@ -147,7 +148,8 @@ async fn a_member_serves_wherever_its_credentials_are_from() -> anyhow::Result<(
 
     let pod = cluster.folder().join("pod");
     write(&pod.join("token"), "pod")?;
-    let (url, token) = (format!("{}/v1/credentials", home.url), pod.join("token").display().to_string());
+    let url = format!("{}/v1/credentials", home.url);
+    let token = pod.join("token").display().to_string();
     let container = [
         ("AWS_CONTAINER_CREDENTIALS_FULL_URI", url.as_str()),
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token.as_str()),

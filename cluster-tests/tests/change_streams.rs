@@ -49,7 +49,8 @@ async fn a_reader_of_the_oplog_is_sent_to_change_streams() -> anyhow::Result<()>
 async fn a_stream_over_the_set_outlives_the_drop_of_a_database_that_it_filters_out() -> anyhow::Result<()> {
     let cluster = ClusterBuilder::new("filtered-drop").members(1).start().await?;
     let address = cluster.member(1).address();
-    let (mut writer, reader) = (MongoConnection::open(address).await?, MongoConnection::open(address).await?);
+    let mut writer = MongoConnection::open(address).await?;
+    let reader = MongoConnection::open(address).await?;
     let filter = Some(doc! { "ns.db": { "$in": ["shop", "stock"] } });
     let (mut stream, _) = ChangeStream::open_on(reader, Scope::Set, doc! {}, filter, 0).await?;
     for command in

@@ -86,7 +86,8 @@ async fn a_key_that_is_taken_away_stops_everybody_and_a_moment_stops_nobody() ->
     }
 
     let mut cluster = field.cluster;
-    let (ledger, options) = (load.stop().await?, light());
+    let ledger = load.stop().await?;
+    let options = light();
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish_expecting(&errors)
 }
@@ -123,7 +124,8 @@ async fn encryption_goes_off_and_comes_back_and_no_call_fails() -> anyhow::Resul
     }
 
     let mut cluster = field.cluster;
-    let (ledger, options) = (load.stop().await?, light());
+    let ledger = load.stop().await?;
+    let options = light();
     ensure!(ledger.counts[1..] == [0, 0], "calls failed: {:?}", ledger.counts);
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish()

@@ -74,7 +74,8 @@ async fn directories_that_are_not_the_present_are_refused() -> anyhow::Result<()
     ensure!(left.is_empty(), "these never came: {left:?}");
 
     let mut cluster = field.cluster;
-    let (ledger, options) = (load.stop().await?, light());
+    let ledger = load.stop().await?;
+    let options = light();
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish()
 }
@@ -112,7 +113,8 @@ async fn a_member_that_is_away_for_too_long_comes_back_by_a_snapshot() -> anyhow
     load.progress(10, SOON).await?;
 
     let mut cluster = field.cluster;
-    let (ledger, options) = (load.stop().await?, light());
+    let ledger = load.stop().await?;
+    let options = light();
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     invariants::hashes_agree(&mut cluster, "chaos_bulk", SOON).await?;
     cluster.finish()

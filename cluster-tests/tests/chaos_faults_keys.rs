@@ -86,7 +86,8 @@ async fn outages_of_regions_are_noticed_and_stop_nobody() -> anyhow::Result<()> 
     field.cluster.member_mut(3).start()?;
 
     let mut cluster = field.cluster;
-    let (ledger, options) = (load.stop().await?, light());
+    let ledger = load.stop().await?;
+    let options = light();
     ensure!(ledger.counts[1..] == [0, 0], "calls failed: {:?}", ledger.counts);
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish_expecting(&errors)
@@ -120,7 +121,8 @@ async fn past(
     let material = material(cluster).await?;
     let mut past = 0;
     for (place, member) in cluster.members().iter().enumerate() {
-        let (before, now) = (&before[place], &now[place]);
+        let before = &before[place];
+        let now = &now[place];
         past += usize::from(match change {
             KeyChange::AllMasters | KeyChange::OneMaster => now.masters.last() > before.masters.last(),
             KeyChange::Database => now.databases.iter().any(|(id, versions)| {
@@ -160,7 +162,8 @@ async fn every_key_changes_and_no_call_fails() -> anyhow::Result<()> {
     }
 
     let mut cluster = field.cluster;
-    let (ledger, options) = (load.stop().await?, light());
+    let ledger = load.stop().await?;
+    let options = light();
     ensure!(ledger.counts[1..] == [0, 0], "calls failed: {:?}", ledger.counts);
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish()

@@ -217,7 +217,8 @@ async fn processes_and_clocks_of_real_members_are_disturbed_and_serve_again() ->
     field.lift(&mut fault).await?;
 
     let mut kill = ProcessKill::default();
-    let (mut all, mut majority) = (ProcessKillAll::default(), ProcessKillMajority::default());
+    let mut all = ProcessKillAll::default();
+    let mut majority = ProcessKillMajority::default();
     let mut stop = ProcessStopAll::default();
     for (fault, left) in [(&mut kill as &mut dyn Fault, 2), (&mut all, 0), (&mut majority, 1), (&mut stop, 0)]
     {

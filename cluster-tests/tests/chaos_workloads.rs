@@ -108,7 +108,8 @@ async fn progress(running: &[Clients], steps: u64) -> anyhow::Result<()> {
 
 /// All checkers of the workload pass, and have checked something.
 fn holds(clients: &Clients, history: &History) {
-    let (name, checkers) = (clients.workload().name(), clients.workload().checkers());
+    let name = clients.workload().name();
+    let checkers = clients.workload().checkers();
     assert!(!checkers.is_empty(), "{name}");
     for checker in checkers {
         let verdict = checker.check(history);
@@ -201,7 +202,8 @@ async fn writes_are_sent_again() -> anyhow::Result<()> {
         .events
         .iter()
         .filter(|event| event.kind == EventKind::Invoke && event.function == "increment");
-    let (writes, entries) = (writes.count() as u64, after - before);
+    let writes = writes.count() as u64;
+    let entries = after - before;
     assert!(entries > writes + writes / 10, "{writes} writes made {entries} entries");
     cluster.finish()
 }
@@ -235,7 +237,8 @@ async fn change_leader_during_update(cluster: &Cluster, clients: &Clients) -> an
         let last = events.into_iter().rfind(|event| event.function == "update-many");
         last.filter(|event| event.kind == EventKind::Invoke).map(|event| event.index)
     };
-    let (admin, mut interrupted) = (cluster.client()?.admin(), None);
+    let admin = cluster.client()?.admin();
+    let mut interrupted = None;
     for _ in 0..2 {
         let update = wait_for("a change of leader within an update", Duration::from_secs(120), async || {
             let update = open_update().filter(|update| Some(*update) != interrupted).ok_or("none runs")?;

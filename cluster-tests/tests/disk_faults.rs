@@ -141,7 +141,8 @@ async fn no_acknowledged_write_is_lost_by_power_losses() -> anyhow::Result<()> {
     let load = Load::start(&client, &options, &mut rng);
     load.progress(WORK, SOON).await?;
     let mut field = Battlefield::new(cluster);
-    let (mut one, mut all) = (disk::PowerLoss::default(), disk::PowerLossOfAll);
+    let mut one = disk::PowerLoss::default();
+    let mut all = disk::PowerLossOfAll;
     let mut lost = Vec::new();
     for round in 0..14 {
         let of_all = round % 2 == 1;

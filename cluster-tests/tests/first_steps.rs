@@ -46,9 +46,11 @@ async fn a_session_through_the_driver() -> anyhow::Result<()> {
     let expected =
         doc! { "_id": 1, "name": "Ada", "age": 37, "tags": ["a", "b"], "city": { "name": "London" } };
     assert_eq!(ada, Some(expected));
-    let (some, mark) = (doc! { "_id": { "$gte": 11 } }, doc! { "$set": { "old": true } });
+    let some = doc! { "_id": { "$gte": 11 } };
+    let mark = doc! { "$set": { "old": true } };
     assert_eq!(people.update_many(&some, &mark, UpdateOptions::default()).await?.modified, 10);
-    let (absent, set) = (doc! { "_id": 99 }, doc! { "$set": { "new": true } });
+    let absent = doc! { "_id": 99 };
+    let set = doc! { "$set": { "new": true } };
     let upsert = people.update_one(&absent, &set, UpdateOptions::upsert()).await?;
     assert_eq!(upsert.upserted_id, Some(99.into()));
 

@@ -49,7 +49,8 @@ async fn heavy_requests_stay_within_the_budget_and_cause_no_election() -> anyhow
         let mut fault = ClientHeavy::new(request);
         let injection = fault.install(&mut field, &mut seeded()).await?;
         ensure!(matches!(injection, Injection::Installed(_)), "{request:?}: {injection:?}");
-        let (start, mut slowest) = (Instant::now(), Duration::ZERO);
+        let start = Instant::now();
+        let mut slowest = Duration::ZERO;
         let refusals = tokio::select! {
             refusals = fault.refusals() => refusals.with_context(|| format!("{request:?}"))?,
             Err(error) = small_requests(&address, &mut slowest) => {
@@ -61,7 +62,8 @@ async fn heavy_requests_stay_within_the_budget_and_cause_no_election() -> anyhow
         let codes: Vec<_> =
             refusals.iter().map(|refusal| refusal.get_i32("code")).collect::<Result<_, _>>()?;
         let peak = field.cluster.member_mut(leader).peak_resident_bytes()?;
-        let (mib, elapsed) = (peak >> 20, start.elapsed());
+        let mib = peak >> 20;
+        let elapsed = start.elapsed();
         eprintln!(
             "{request:?}: {elapsed:.1?}, {mib} MiB so far, small requests within {slowest:.1?}, {codes:?}"
         );

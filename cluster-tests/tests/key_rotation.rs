@@ -86,7 +86,8 @@ async fn request(
     database: &str,
     rng: &mut ChaCha8Rng,
 ) -> anyhow::Result<(Option<String>, Vec<u64>)> {
-    let (mut cmk, mut members) = (None, cluster.ids());
+    let mut cmk = None;
+    let mut members = cluster.ids();
     let arguments: Vec<String> = match rotation {
         Rotation::Cmk => {
             let made = cluster.kms().admin().create(&Region::parse(HOME_REGION)?, false)?.to_string();

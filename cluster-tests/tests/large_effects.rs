@@ -24,7 +24,8 @@ async fn an_effect_that_spans_entries_survives_an_absent_member_and_a_kill() -> 
     cluster.member_mut(absent).kill();
 
     // A small document with 45 MB of index keys.
-    let (things, text) = (shop.collection("things"), "t".repeat(18_000));
+    let things = shop.collection("things");
+    let text = "t".repeat(18_000);
     let before = cluster.member(leader).status().await?.last_log_index;
     things.insert_one(doc! { "text": &text, "numbers": Vec::from_iter(0..2500) }).await?;
     assert!(cluster.member(leader).status().await?.last_log_index >= before + 3, "it spans entries");

@@ -5,7 +5,8 @@ use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::stock_client::installed;
 
 fn follow(pages: &str) -> anyhow::Result<()> {
-    let (programs, clients) = (Binaries::find()?, installed()?);
+    let programs = Binaries::find()?;
+    let clients = installed()?;
     let status = std::process::Command::new(clients.join("python/bin/python"))
         .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/python/manual.py"))
         .arg(pages)

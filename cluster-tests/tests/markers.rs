@@ -138,7 +138,8 @@ const WATCHED: &str = "watched";
 /// Leaves two markers in nothing but events, and returns the token before them.
 async fn write_events(cluster: &Cluster, markers: &Markers) -> anyhow::Result<String> {
     let client = cluster.client()?;
-    let (admin, database) = (client.database("admin"), client.database(&markers.database));
+    let admin = client.database("admin");
+    let database = client.database(&markers.database);
     database
         .run_command(&doc! { "create": WATCHED, "changeStreamPreAndPostImages": { "enabled": true } })
         .await?;
@@ -178,8 +179,8 @@ async fn write_other_kinds(cluster: &Cluster, markers: &Markers) -> anyhow::Resu
 
 /// The profile has values, `coffer queries` has names, and the log only their id. The metrics are saved with the logs.
 async fn watch_queries(cluster: &Cluster, markers: &Markers, metrics: &[String]) -> anyhow::Result<()> {
-    let (database, filter) =
-        (cluster.client()?.database(&markers.database), doc! { &markers.field: &markers.value });
+    let database = cluster.client()?.database(&markers.database);
+    let filter = doc! { &markers.field: &markers.value };
     database.run_command(&doc! { "distinct": "texts", "key": "n", "query": filter }).await?;
     assert!(
         database.run_command(&doc! { "find": "system.profile" }).await?.to_string().contains(&markers.value)

@@ -85,7 +85,8 @@ impl Modest {
 
     /// The median latency of each kind in rounds until `is_over`. Some rounds also send and receive megabytes.
     async fn work(&mut self, is_over: impl Fn(usize) -> bool) -> anyhow::Result<Vec<Duration>> {
-        let (mut rounds, mut pace) = (Vec::new(), tokio::time::interval(Duration::from_millis(20)));
+        let mut rounds = Vec::new();
+        let mut pace = tokio::time::interval(Duration::from_millis(20));
         pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         while !is_over(rounds.len()) {
             pace.tick().await;
@@ -153,7 +154,8 @@ async fn a_greedy_user_stays_within_the_budget_and_fails_no_request_of_another()
     let beside = modest.work(is_over).await.context("beside the greedy user")?;
     greedy.stop().await?;
 
-    let (outcomes, peak) = (greedy.outcomes(), cluster.member_mut(leader).peak_resident_bytes()?);
+    let outcomes = greedy.outcomes();
+    let peak = cluster.member_mut(leader).peak_resident_bytes()?;
     eprintln!("{:.0?}, at most {} MiB, codes {outcomes:?}", start.elapsed(), peak >> 20);
     let ratios: Vec<_> =
         beside.iter().zip(&idle).map(|(beside, idle)| beside.div_duration_f64(*idle)).collect();

@@ -102,7 +102,8 @@ impl Checker for Counted {
         "README of Coffer: an acknowledged write is never lost, and takes effect once"
     }
     fn check(&self, history: &History) -> Verdict {
-        let (mut least, mut most) = (0, 0);
+        let mut least = 0;
+        let mut most = 0;
         for (call, end) in history.operations() {
             let kind = end.map_or(EventKind::Info, |end| end.kind);
             match (call.function.as_str(), kind) {

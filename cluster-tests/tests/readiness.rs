@@ -20,7 +20,8 @@ fn with_probes(member: &mut Member) -> anyhow::Result<(u64, SocketAddr)> {
 }
 
 async fn get(address: SocketAddr, path: &str) -> std::io::Result<String> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).await?, String::new());
+    let mut stream = TcpStream::connect(address).await?;
+    let mut answer = String::new();
     stream
         .write_all(format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes())
         .await?;

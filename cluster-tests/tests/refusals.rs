@@ -26,10 +26,12 @@ fn wrong<T>(result: Result<T, Error>, part: &str) -> Option<String> {
 
 /// Errors that quote the rejected value: a megabyte of it, or the maximum length of a path.
 async fn long_refusals(things: &Collection) -> anyhow::Result<()> {
-    let (megabyte, field) = ("x".repeat(1 << 20), "y".repeat(15_000));
+    let megabyte = "x".repeat(1 << 20);
+    let field = "y".repeat(15_000);
     let id = "z".repeat(1_000_000);
     things.insert_one(doc! { "_id": &id, &field: &megabyte }).await.context("a huge document")?;
-    let (all, inner) = (doc! {}, format!("{field}.a"));
+    let all = doc! {};
+    let inner = format!("{field}.a");
     for (update, part) in [
         (doc! { format!("${megabyte}"): { "a": 1 } }, "Unknown modifier: $xxx"),
         (doc! { "$inc": { &field: 1 } }, "Cannot apply $inc to a value of non-numeric type"),

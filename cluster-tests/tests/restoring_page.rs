@@ -44,7 +44,8 @@ fn step(number: u32) -> anyhow::Result<&'static str> {
 async fn the_page_restores_a_set_that_used_a_role() -> anyhow::Result<()> {
     let mut lost =
         ClusterBuilder::new("restoring-page").members(1).aws(AwsKmsOptions::default()).start().await?;
-    let (owner, emulator) = (lost.aws().owner().clone(), lost.aws().emulator().url());
+    let owner = lost.aws().owner().clone();
+    let emulator = lost.aws().emulator().url();
     owner.create_bucket("backups");
     let statement = json!({ "Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"] });
     let policy = json!({ "Version": "2012-10-17", "Statement": [statement] });
@@ -58,7 +59,8 @@ async fn the_page_restores_a_set_that_used_a_role() -> anyhow::Result<()> {
     }
     lost.kill_all()?;
 
-    let (programs, folder) = (Binaries::find()?, lost.folder().join("new"));
+    let programs = Binaries::find()?;
+    let folder = lost.folder().join("new");
     std::fs::create_dir(&folder)?;
     let path =
         format!("{}:{}", programs.cofferd.parent().context("a directory")?.display(), std::env::var("PATH")?);

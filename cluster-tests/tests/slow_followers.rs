@@ -45,7 +45,8 @@ async fn followers_with_slow_disks_depose_nobody_and_fail_no_write() -> anyhow::
             cluster.member(*id).chaos("disk slow-sync 2000ms").await?;
         }
         // Writes wait for the current sync, and for their own; reads continue.
-        let (begun, wanted) = (Instant::now(), load.acknowledged() + options.writers as u64 + 1);
+        let begun = Instant::now();
+        let wanted = load.acknowledged() + options.writers as u64 + 1;
         while load.acknowledged() < wanted {
             ensure!(begun.elapsed() < SOON, "{} of {wanted} writes", load.acknowledged());
             ensure!(documents.find_one(&doc! { "_id": 1 }, FindOptions::default()).await?.is_some());

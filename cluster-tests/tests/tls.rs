@@ -49,7 +49,8 @@ async fn status_says(cluster: &Cluster, text: &str) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_replica_set_is_secured_and_opened_again_without_a_failed_call() -> anyhow::Result<()> {
-    let (mut cluster, mut ledger) = (ClusterBuilder::new("tls-modes").start().await?, Ledger::default());
+    let mut cluster = ClusterBuilder::new("tls-modes").start().await?;
+    let mut ledger = Ledger::default();
     alert(cluster.member(1), "unprotected", true).await?;
     status_says(&cluster, "neither TLS nor a login is required").await?;
     cluster.make_certificates().await?;

@@ -31,7 +31,8 @@ async fn another_members_keystore_or_directory_is_refused() -> anyhow::Result<()
 
     cluster.member_mut(1).kill();
     cluster.member_mut(2).kill();
-    let (own, other) = (cluster.member(2).data_dir(), cluster.member(1).data_dir());
+    let own = cluster.member(2).data_dir();
+    let other = cluster.member(1).data_dir();
     let saved = cluster.folder().join("saved");
     copy_folder(&own, &saved)?;
 
@@ -62,7 +63,8 @@ async fn an_older_copy_of_its_own_directory_is_refused() -> anyhow::Result<()> {
     load.progress(100, SOON).await?;
 
     for id in cluster.ids() {
-        let (own, copy) = (cluster.member(id).data_dir(), cluster.folder().join(format!("copy-{id}")));
+        let own = cluster.member(id).data_dir();
+        let copy = cluster.folder().join(format!("copy-{id}"));
         // As a wrong backup does: file by file, while the member runs. It is frozen meanwhile, so that the copy is
         // rejected for being old and not for being inconsistent.
         cluster.member_mut(id).copy_while_frozen(&own, &copy)?;

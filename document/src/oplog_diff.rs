@@ -89,8 +89,8 @@ impl Patcher {
 }
 
 fn continue_binary(value: Option<&mut Bson>, change: &Document) -> Option<()> {
-    let (offset, rest) =
-        (usize::try_from(change.get_i32("o").ok()?).ok()?, change.get_binary_generic("d").ok()?);
+    let offset = usize::try_from(change.get_i32("o").ok()?).ok()?;
+    let rest = change.get_binary_generic("d").ok()?;
     if let Some(Bson::Binary(binary)) = value
         && offset <= binary.bytes.len()
     {

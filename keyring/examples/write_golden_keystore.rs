@@ -18,7 +18,8 @@ type Failure = Box<dyn std::error::Error>;
 async fn main() -> Result<(), Failure> {
     let dir = PathBuf::from(std::env::args().nth(1).ok_or("usage: write_golden_keystore DIR")?);
     let cluster = ClusterId::parse("6b1f0c7e-5d3a-4c7e-9a55-0d5f3b7a2c11")?;
-    let (member, home) = (MemberId(3), Region::parse("eu-central-1")?);
+    let member = MemberId(3);
+    let home = Region::parse("eu-central-1")?;
     let admin = LocalKmsAdmin::new(&dir.join(format!("kms-{FORMAT}")));
     let cmk = admin.create(&home, true)?;
     admin.replicate(&cmk, &Region::parse("eu-west-1")?)?;

@@ -33,7 +33,9 @@ impl TestCmk {
     #[must_use]
     pub fn in_dir(dir: &Path) -> Self {
         let region = |name| Region::parse(name).expect("it is a Region");
-        let (admin, home, away) = (LocalKmsAdmin::new(dir), region("eu-central-1"), region("eu-west-1"));
+        let admin = LocalKmsAdmin::new(dir);
+        let home = region("eu-central-1");
+        let away = region("eu-west-1");
         let there = admin.list().ok().and_then(|keys| keys.into_iter().next());
         let arn = there.map_or_else(
             || {

@@ -113,10 +113,13 @@ mod tests {
 
     #[tokio::test]
     async fn the_key_lasts_as_long_as_the_master_key_and_a_challenge_needs_the_customer_key() {
-        let (dir, home) = (tempfile::tempdir().unwrap(), Region::parse("eu-central-1").unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let home = Region::parse("eu-central-1").unwrap();
         let admin = LocalKmsAdmin::new(&dir.path().join("kms"));
-        let (cmk, other) = (admin.create(&home, false).unwrap(), admin.create(&home, false).unwrap());
-        let (kms, cluster) = (LocalKms::open(&dir.path().join("kms")).unwrap(), ClusterId::generate());
+        let cmk = admin.create(&home, false).unwrap();
+        let other = admin.create(&home, false).unwrap();
+        let kms = LocalKms::open(&dir.path().join("kms")).unwrap();
+        let cluster = ClusterId::generate();
         let path = dir.path().join("keyring/keystore.json");
         let params = KeystoreParams {
             cluster: cluster.clone(),

@@ -110,7 +110,8 @@ impl TenantKey {
     /// Those of the service, also when it doesn't answer within [`PROBE_LIMIT`].
     pub async fn wrap(&self, kms: &dyn Kms, cmk: &KeyName) -> Result<WrappedTenantKey, KmsError> {
         let newest = self.newest();
-        let (region, context) = (cmk.region(), EncryptionContext::tenant_key(self.tenant));
+        let region = cmk.region();
+        let context = EncryptionContext::tenant_key(self.tenant);
         let encrypt = async {
             kms.ready(region).await?;
             kms.encrypt(region, cmk, newest.bytes(), &context).await
@@ -351,7 +352,8 @@ mod tests {
     fn the_key_of_files_needs_both_halves() {
         let half =
             || DataKey::new(KeyOwner::Database(DATABASE), KeyVersion::FIRST, ARENA.generate().unwrap());
-        let (key, own) = (TenantKey::generate(TenantId(1)).unwrap().rotated().unwrap(), half());
+        let key = TenantKey::generate(TenantId(1)).unwrap().rotated().unwrap();
+        let own = half();
         let of = |version, half: &DataKey| *key.file_key(version, half).unwrap().bytes();
         assert_eq!(of(1, &own), of(1, &own));
         assert!(of(1, &own) != of(2, &own) && of(1, &own) != of(1, &half()) && of(1, &own) != *own.bytes());
@@ -373,10 +375,13 @@ mod tests {
     #[tokio::test]
     async fn a_new_wrap_opens_old_sections_but_an_old_wrap_no_new_ones() {
         let dir = tempfile::tempdir().unwrap();
-        let (service, tenant) = (TestCmk::in_dir(dir.path()), TenantId(1));
-        let (kms, cmk) = (&service.kms, &service.arn);
+        let service = TestCmk::in_dir(dir.path());
+        let tenant = TenantId(1);
+        let kms = &service.kms;
+        let cmk = &service.arn;
         let first = TenantKey::generate(tenant).unwrap();
-        let (old_wrap, old_section) = (first.wrap(kms, cmk).await.unwrap(), sealed(&first, 1));
+        let old_wrap = first.wrap(kms, cmk).await.unwrap();
+        let old_section = sealed(&first, 1);
         let second = first.rotated().unwrap();
         let new_wrap = second.wrap(kms, cmk).await.unwrap();
 

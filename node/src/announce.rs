@@ -44,7 +44,8 @@ pub(crate) async fn tell_stopping(member: &Arc<Member>, log: &LogStore) {
 
 /// Logs each change of leadership, until it is dropped.
 pub(crate) async fn tell_leadership(raft: &Raft) -> Infallible {
-    let (mut leadership, mut before) = (LeadershipWatch::new(raft), None);
+    let mut leadership = LeadershipWatch::new(raft);
+    let mut before = None;
     loop {
         let now = leadership.changed().await;
         match now {

@@ -63,7 +63,8 @@ pub fn init_config(args: &InitConfigArgs) -> Result<Vec<PathBuf>, InitConfigErro
 /// # Errors
 /// As [`init_config`].
 pub fn init(args: &InitConfigArgs) -> Result<Vec<PathBuf>, InitConfigError> {
-    let (cluster, certs) = (ClusterId::generate(), args.out.join(CERTS));
+    let cluster = ClusterId::generate();
+    let certs = args.out.join(CERTS);
     let files = plan(args, &cluster, protect)?;
     let member = |(id, address): &(u64, String)| {
         let host = address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
@@ -166,7 +167,8 @@ fn table(config: &Config) -> Table {
 
 /// Only values that differ from the defaults, so that other options follow the defaults of later versions.
 fn text(config: &Config, address: &str) -> String {
-    let (all, defaults) = (table(config), table(&Config::default()));
+    let all = table(config);
+    let defaults = table(&Config::default());
     let mut chosen = Table::new();
     for (name, section) in &all {
         let (Some(section), Some(default)) =

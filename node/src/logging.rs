@@ -26,8 +26,8 @@ fn filter(level: &str) -> EnvFilter {
 /// Starts the logs, once in a process; a second call changes nothing.
 pub fn start(log: &LogSection) {
     let (own, handle) = reload::Layer::new(filter(log.level.name()));
-    let (registry, lines) =
-        (tracing_subscriber::registry().with(own), tracing_subscriber::fmt::layer().with_writer(io::stderr));
+    let registry = tracing_subscriber::registry().with(own);
+    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
     let started = match log.format {
         LogFormat::Text => {
             registry.with(lines.with_ansi(io::stderr().is_terminal()).with_target(false)).try_init()

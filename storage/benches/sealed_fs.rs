@@ -39,7 +39,8 @@ fn files(form: Form) -> Files {
 fn floor(c: &mut Criterion) {
     let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &[7; 32]).expect("32 bytes"));
     let nonce = || Nonce::assume_unique_for_key([3; 12]);
-    let (aad, mut data) = ([0; 9], vec![5; CHUNK]);
+    let aad = [0; 9];
+    let mut data = vec![5; CHUNK];
     let mut group = c.benchmark_group("aes_256_gcm");
     group.throughput(Throughput::Bytes(CHUNK as u64));
     group.bench_function("seal", |b| {
@@ -63,7 +64,8 @@ fn stream_append(c: &mut Criterion) {
     let mut group = c.benchmark_group("stream_append_flush");
     for form in Form::ALL {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let (files, path) = (files(form), dir.path().join("000001.log"));
+        let files = files(form);
+        let path = dir.path().join("000001.log");
         for size in [100, 1 << 10, 16 << 10, 256 << 10] {
             let data = vec![5; size];
             group.throughput(Throughput::Bytes(size as u64));
@@ -77,7 +79,8 @@ fn stream_append(c: &mut Criterion) {
 /// Time for the appends, without that for beginning another file.
 fn append(files: &Files, path: &Path, data: &[u8], iterations: u64) -> Duration {
     let for_one_file = (STREAM_FILE / data.len()) as u64;
-    let (mut left, mut taken) = (iterations, Duration::ZERO);
+    let mut left = iterations;
+    let mut taken = Duration::ZERO;
     while left > 0 {
         let file = files.create(path).expect("a file");
         let now = left.min(for_one_file);
@@ -98,7 +101,8 @@ fn block_write(c: &mut Criterion) {
     let data = vec![5; WRITE];
     for form in Form::ALL {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let (files, path) = (files(form), dir.path().join("000001.sst"));
+        let files = files(form);
+        let path = dir.path().join("000001.sst");
         group.bench_function(form.name(), |b| {
             b.iter_custom(|iterations| {
                 let mut taken = Duration::ZERO;
@@ -126,7 +130,8 @@ fn block_read(c: &mut Criterion) {
     let mut group = c.benchmark_group("block_read");
     for form in Form::ALL {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let (files, path) = (files(form), dir.path().join("000001.sst"));
+        let files = files(form);
+        let path = dir.path().join("000001.sst");
         write(&files.create(&path).expect("a file"), &[5; WRITE]);
         let file = files.open(&path).expect("the file");
         let mut buffer = vec![0; SEQUENTIAL_READ];

@@ -54,7 +54,8 @@ impl StateMachine {
         end: u64,
         entries: &mut Peekable<impl Iterator<Item = Ready>>,
     ) -> Result<(), StorageError> {
-        let (began, mut count) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut count = 0;
         let flushed = std::iter::from_fn(|| entries.next_if(|(entry, _)| entry.log_id.index < end));
         let applied = self.engine.applier().apply_all(flushed, |responder, outcome| {
             count += 1;

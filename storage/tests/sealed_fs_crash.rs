@@ -99,7 +99,8 @@ fn check(disk: &Arc<SimDisk>, wal: Wal, progress: Progress, what: &str) -> (DB, 
 
 fn power_losses(wal: Wal, count: u64) {
     let seed = seed();
-    let (lost, cuts) = (AtomicU64::new(0), AtomicU64::new(0));
+    let lost = AtomicU64::new(0);
+    let cuts = AtomicU64::new(0);
     rounds(count, |round| {
         let mut rng = rng(seed.wrapping_add(round));
         let mut disk = new_disk();
@@ -129,7 +130,8 @@ fn power_losses(wal: Wal, count: u64) {
             drop(db);
         }
     });
-    let (lost, cuts) = (lost.into_inner(), cuts.into_inner());
+    let lost = lost.into_inner();
+    let cuts = cuts.into_inner();
     assert!(lost > 0, "no power loss ever lost anything: the disk is not simulated");
     assert!(cuts > 0, "no power was cut in the middle");
 }
@@ -169,7 +171,8 @@ fn power_cut_at_every_operation() {
 
 #[test]
 fn a_killed_process_loses_nothing_that_was_written() {
-    let (disk, wal) = (new_disk(), Wal::On);
+    let disk = new_disk();
+    let wal = Wal::On;
     let db = open(disk.clone(), wal).unwrap();
     let progress = work(&db, Progress::default(), 40, wal, &mut rng(seed()));
     let found = Arc::new(disk.kill());
@@ -185,7 +188,8 @@ fn full_disks_and_io_errors() {
     rounds(80, |round| {
         let mut rng = rng(seed.wrapping_add(round));
         let what = format!("seed {seed} round {round}");
-        let (disk, wal) = (new_disk(), Wal::On);
+        let disk = new_disk();
+        let wal = Wal::On;
         let db = open(disk.clone(), wal).unwrap();
         let before = work(&db, Progress::default(), 10, wal, &mut rng);
         let ops = [None, Some(OpKind::Write), Some(OpKind::Sync), Some(OpKind::Create), Some(OpKind::Name)];

@@ -41,8 +41,8 @@ pub fn new_person(email: &str) -> Result<Created> {
 }
 
 pub fn new_api_key(about: &str) -> Result<Created> {
-    let (public, private): (String, _) =
-        ((0..8).map(|_| rand::random_range('a'..='z')).collect(), Secret::generate());
+    let public: String = (0..8).map(|_| rand::random_range('a'..='z')).collect();
+    let private = Secret::generate();
     let login = Login::ApiKey { digest: digest::hash_key(&public, &private), ending: private.ending() };
     Ok((Account::new(public, description(about)?, login), private))
 }
@@ -63,7 +63,8 @@ pub fn list(scope: &Scope) -> Result<Vec<&Account>> {
 }
 
 pub async fn add(scope: &mut Scope, account: &mut Account, roles: &Roles) -> Result<()> {
-    let (app, granted) = (scope.app.clone(), roles.give(account, scope.project_id)?);
+    let app = scope.app.clone();
+    let granted = roles.give(account, scope.project_id)?;
     // Whoever invites a person can sign in as that person, and would gain the roles that others grant later.
     let right = if account.kind() == Person { Right::ManageOrganization } else { roles.right() };
     let add = |organization: &mut Organization| {
@@ -95,8 +96,9 @@ pub async fn update(
     name: Option<&str>,
     about: Option<&str>,
 ) -> Result<()> {
-    let (project, name, about) =
-        (scope.project_id, name.map(model::name).transpose()?, about.map(description).transpose()?);
+    let project = scope.project_id;
+    let name = name.map(model::name).transpose()?;
+    let about = about.map(description).transpose()?;
     let right = roles.map_or(Right::ManageProject, Roles::right);
     let manages_all = scope.require(Right::ManageOrganization);
     let update = |account: &mut Account| {
@@ -131,7 +133,8 @@ pub async fn remove(scope: &mut Scope, id: Id) -> Result<()> {
     let project = scope.project_id;
     let remove = |organization: &mut Organization| {
         let account = organization.account_mut(id)?;
-        let (kind, text) = (account.kind(), format!("Removed {account}"));
+        let kind = account.kind();
+        let text = format!("Removed {account}");
         if let Some(project) = project {
             account.project_roles.remove(&project);
             return Ok((
@@ -156,7 +159,8 @@ pub async fn remove(scope: &mut Scope, id: Id) -> Result<()> {
 
 /// Ends a person's password, second factor and sessions. Returns the token for a new password.
 pub async fn invite_again(scope: &mut Scope, id: Id) -> Result<Secret> {
-    let (token, own) = (Secret::generate(), scope.account.id);
+    let token = Secret::generate();
+    let own = scope.account.id;
     let reset = |account: &mut Account| {
         if account.kind() != Person || id == own {
             return Err(Problem::invalid("Only another person's password can be reset."));
@@ -169,7 +173,8 @@ pub async fn invite_again(scope: &mut Scope, id: Id) -> Result<Secret> {
 
 /// For a person who has just shown the old password or an invitation.
 pub async fn set_own_password(scope: &mut Scope, password: &str) -> Result<()> {
-    let (shown, password) = (scope.account.login.clone(), Some(scope.app.passwords.hash(password).await?));
+    let shown = scope.account.login.clone();
+    let password = Some(scope.app.passwords.hash(password).await?);
     let set = |account: &mut Account| {
         if account.login != shown {
             return Err(Problem::changed_meanwhile());

@@ -19,8 +19,9 @@ pub fn find(scope: &Scope, id: &str) -> Result<Alert> {
 
 /// Without a time in the future, it takes an acknowledgement back.
 pub async fn acknowledge(scope: &mut Scope, id: &str, until: Option<Moment>, comment: &str) -> Result<()> {
-    let (alert, by, comment) =
-        (find(scope, id)?, scope.account.to_string(), model::text("A comment", comment, 200)?);
+    let alert = find(scope, id)?;
+    let by = scope.account.to_string();
+    let comment = model::text("A comment", comment, 200)?;
     let acknowledgement =
         until.filter(|until| *until > Moment::now()).map(|until| Acknowledgement { by, until, comment });
     let (kind, verb) = match acknowledgement {
@@ -32,7 +33,8 @@ pub async fn acknowledge(scope: &mut Scope, id: &str, until: Option<Moment>, com
             Ok((kind, format!("{verb} the alert {}: {}", alert.id, alert.condition.title())))
         })
         .await?;
-    let (app, project) = (&scope.app, scope.project()?);
+    let app = &scope.app;
+    let project = scope.project()?;
     app.books.with(project.id, |book| {
         for stored in book.alerts.iter_mut().filter(|stored| stored.id == alert.id) {
             (stored.acknowledgement, stored.updated) = (acknowledgement.clone(), Moment::now());

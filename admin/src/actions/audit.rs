@@ -26,7 +26,8 @@ const VERIFICATION_WAIT: Duration = Duration::from_secs(10);
 pub async fn verify(scope: &Scope, name: &str) -> Result<Vec<String>> {
     scope.require(Right::ManageProject)?;
     let cluster = scope.project()?.cluster(name)?;
-    let (view, author) = (scope.app.fleet.view(cluster), scope.author());
+    let view = scope.app.fleet.view(cluster);
+    let author = scope.author();
     let answers =
         join_all(view.members.iter().map(|member| verify_member(scope, &author, cluster, member))).await;
     let lines = view.members.iter().zip(&answers).map(|(MemberView { id, .. }, answer)| match answer {
@@ -55,7 +56,8 @@ async fn verify_member(
     cluster: &Cluster,
     member: &MemberView,
 ) -> Result<(Check, VerifyAuditResponse)> {
-    let (place, asked) = (scope.place(scope.project()?, cluster), Moment::now());
+    let place = scope.place(scope.project()?, cluster);
+    let asked = Moment::now();
     let log = scope.app.fleet.link(cluster).client()?.key_admin().verify_audit(&member.endpoint).await?;
     let event = verification(author, place, Source::new(cluster, member.id), &log, asked);
     scope.app.activity.record(place.organization, event);
@@ -84,9 +86,10 @@ pub async fn report(
 }
 
 async fn read(scope: &Scope, period: RangeInclusive<Moment>) -> Result<(Report, BTreeMap<Source, Check>)> {
-    let (project, until) = (scope.project()?, *period.end());
-    let (id, organization) =
-        (project.id, scope.require(Right::SeeOrganization).ok().map(|()| scope.organization.id));
+    let project = scope.project()?;
+    let until = *period.end();
+    let id = project.id;
+    let organization = scope.require(Right::SeeOrganization).ok().map(|()| scope.organization.id);
     scope.app.activity.flush().await;
     let report =
         scope.app.activity.with(move |journal| Report::read(journal, id, organization, &period)).await?;
@@ -101,7 +104,8 @@ fn start_verifications(
     scope: &Scope,
     chains: &BTreeMap<Source, Check>,
 ) -> Result<Vec<tokio::task::JoinHandle<()>>> {
-    let (shared, mut started) = (Arc::new(scope.clone()), Vec::new());
+    let shared = Arc::new(scope.clone());
+    let mut started = Vec::new();
     for (cluster, view) in scope.views(scope.project()?) {
         // The others have no head to compare with.
         let is_due = |member: &&MemberView| {
@@ -115,7 +119,8 @@ fn start_verifications(
             continue;
         }
         for member in due {
-            let (scope, cluster) = (shared.clone(), cluster.clone());
+            let scope = shared.clone();
+            let cluster = cluster.clone();
             started.push(tokio::spawn(async move {
                 // Without it, the report says how far the log was verified.
                 drop(verify_member(&scope, &Author::console(), &cluster, &member).await);

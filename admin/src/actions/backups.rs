@@ -120,7 +120,8 @@ pub async fn restore(
         let (database, collection) = namespace.split_once('.').unwrap_or((namespace, ""));
         (database.to_owned(), collection.to_owned())
     };
-    let ((database, collection), (to_database, to_collection)) = (split(from), split(to));
+    let (database, collection) = split(from);
+    let (to_database, to_collection) = split(to);
     // Names belong under their own cluster's key, not into the records.
     let text = format!("restore a {}", if collection.is_empty() { "database" } else { "collection" });
     let target = Some(RestoreTarget { target });

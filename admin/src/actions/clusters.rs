@@ -32,8 +32,8 @@ pub async fn adopt(
     // It gives control of a key, with the certificates of coffer-admin. Creating a project must not be enough for that.
     scope.require(Right::ManageOrganization)?;
     let _turn = scope.take_turn().await?;
-    let (app, cluster) =
-        (scope.app.clone(), discover(scope, model::name(name)?, endpoints, credentials).await?);
+    let app = scope.app.clone();
+    let cluster = discover(scope, model::name(name)?, endpoints, credentials).await?;
     let check_new = |project: &Project| {
         let organizations = app.records.all();
         let mut all =
@@ -136,7 +136,8 @@ fn take_over(project: &mut Project, access: KmsAccessSettings, age_days: Option<
 /// Stops managing a replica set. It keeps running with the settings that it has.
 pub async fn release(scope: &mut Scope, name: &str) -> Result<()> {
     let _turn = scope.take_turn().await?;
-    let (project, cluster) = (scope.project()?, scope.project()?.cluster(name)?);
+    let project = scope.project()?;
+    let cluster = scope.project()?.cluster(name)?;
     let view = scope.app.fleet.view(cluster);
     let old_keys = view.old_keys(project, cluster);
     // The banner would go with it. One that is gone for good must still be removable.
@@ -251,7 +252,8 @@ pub async fn choose_region(scope: &mut Scope, name: &str, member: &str, region: 
     }
     let region = if region.is_empty() { String::new() } else { parse_region(region)? };
     tracing::info!(account = %scope.account.id, address = %scope.address, cluster = %cluster.id, member.id, region, "overriding a Region");
-    let (mut findings, person) = (Findings::default(), scope.author().name);
+    let mut findings = Findings::default();
+    let person = scope.author().name;
     findings.add(
         name,
         Some(member.id),
@@ -283,7 +285,8 @@ pub async fn queries(scope: &Scope, name: &str) -> Result<(Vec<QueryShape>, Vec<
         ));
     }
     let link = scope.app.fleet.link(scope.project()?.cluster(name)?);
-    let (monitoring, view) = (link.client()?.admin().monitoring(), link.view());
+    let monitoring = link.client()?.admin().monitoring();
+    let view = link.view();
     let answers = join_all(view.members.iter().map(|member| async {
         member.current()?;
         let request = QueriesRequest { limit: SHAPES, ..QueriesRequest::default() };

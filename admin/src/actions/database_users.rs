@@ -140,10 +140,8 @@ async fn save(scope: &mut Scope, name: &UserName, copies: &Copies, change: UserC
 
 /// What gives the user of `cluster` the change. A new copy is like the others.
 fn command(name: &UserName, copies: &Copies, cluster: &str, change: &UserChange) -> Result<Document> {
-    let (exists, old) = (
-        copies.contains_key(cluster),
-        copies.get(cluster).or(copies.values().next()).cloned().unwrap_or_default(),
-    );
+    let exists = copies.contains_key(cluster);
+    let old = copies.get(cluster).or(copies.values().next()).cloned().unwrap_or_default();
     let Wording { roles, labels, description, is_scoped } = old.wording.clone();
     let mut command = doc! { (if exists { "updateUser" } else { "createUser" }): &name.name };
     command.extend(old.arguments(&Wording {
@@ -184,10 +182,8 @@ async fn announce(
     if change.password.is_some() && !is_new {
         what += ", with a new password";
     }
-    let (author, gives_access) = (
-        scope.author().name,
-        change.password.is_some() || change.roles.is_some() || change.clusters.is_some(),
-    );
+    let author = scope.author().name;
+    let gives_access = change.password.is_some() || change.roles.is_some() || change.clusters.is_some();
     let record = |project: &mut Project| {
         if gives_access {
             project.announce(
@@ -215,7 +211,8 @@ async fn look_up(scope: &Scope, clusters: &[String], name: &UserName) -> Result<
 
 async fn read(scope: &Scope, clusters: &[String], wanted: Bson) -> Result<BTreeMap<UserName, Copies>> {
     scope.require(Right::ManageUsers)?;
-    let (command, mut all) = (doc! { "usersInfo": wanted }, BTreeMap::<_, Copies>::new());
+    let command = doc! { "usersInfo": wanted };
+    let mut all = BTreeMap::<_, Copies>::new();
     let replies = try_join_all(clusters.iter().map(|cluster| run(scope, cluster, "admin", &command))).await?;
     for (cluster, reply) in clusters.iter().zip(replies) {
         for user in reply.get_array("users").into_iter().flatten().filter_map(DatabaseUser::read) {

@@ -39,8 +39,8 @@ pub async fn create(scope: &mut Scope) -> Result<Id> {
 pub async fn authorize(scope: &mut Scope, id: &str, arn: &str) -> Result<()> {
     let _turn = scope.take_turn().await?;
     let mut wanted = scope.project()?.clone();
-    let (old, arn) =
-        (wanted.iam_role(id)?, IamArn::parse_role(arn.trim()).map_err(Problem::invalid)?.to_string());
+    let old = wanted.iam_role(id)?;
+    let arn = IamArn::parse_role(arn.trim()).map_err(Problem::invalid)?.to_string();
     let authorized = (!wanted.clusters.is_empty()).then(Moment::now);
     let role = IamRole { arn: Some(arn.clone()), authorized, ..old.clone() };
     let changes_key = wanted.uses(old) && old.arn != role.arn;
@@ -48,7 +48,8 @@ pub async fn authorize(scope: &mut Scope, id: &str, arn: &str) -> Result<()> {
         wanted.iam_roles.insert(role.id, role.clone());
         key::test_everywhere(scope, &wanted).await?;
     } else {
-        let (members, mut findings) = (members(scope)?, Findings::default());
+        let members = members(scope)?;
+        let mut findings = Findings::default();
         let tests = members
             .iter()
             .map(|member| in_time(member.keys.test_role(&member.endpoint, &arn, &role.external_id.0)));
@@ -118,7 +119,8 @@ async fn principals(scope: &Scope) -> Result<Vec<String>> {
     }
     let answers =
         join_all(members.iter().map(|member| in_time(member.keys.aws_identity(&member.endpoint)))).await;
-    let (mut principals, mut findings) = (BTreeSet::new(), Findings::default());
+    let mut principals = BTreeSet::new();
+    let mut findings = Findings::default();
     for (answer, member) in answers.into_iter().zip(&members) {
         principals
             .extend(answer.iter().map(|answer| answer.principal_arn.clone()).filter(|arn| !arn.is_empty()));

@@ -46,7 +46,8 @@ pub(super) async fn applies(scope: &Scope, key: &ProjectKey) -> Result<bool> {
     if !project.key.as_ref().is_some_and(|old| old.differs_only_in_regions(key)) {
         return Ok(false);
     }
-    let (end, members) = (Instant::now() + FIRST_PROBE, || all_members(scope, project));
+    let end = Instant::now() + FIRST_PROBE;
+    let members = || all_members(scope, project);
     loop {
         join_all(
             project.clusters.values().map(|one| async { scope.app.fleet.link(one).read_status().await }),
@@ -77,7 +78,8 @@ pub(super) async fn move_home(
     turn: OwnedMutexGuard<()>,
     start: Instant,
 ) -> Result<Vec<String>> {
-    let (app, project) = (scope.app.clone(), scope.project()?.clone());
+    let app = scope.app.clone();
+    let project = scope.project()?.clone();
     tracing::info!(account = %scope.account.id, address = %scope.address, project = %project.id, region = key.home(), "changing the home Region in an outage");
     try_everywhere(scope, &project.with_key(key.clone()), key.home()).await?;
     scope.note(
@@ -120,13 +122,16 @@ pub(super) async fn move_home(
 /// Leaders test first, which changes nothing. A sealed member can only test a Region by taking it.
 async fn try_everywhere(scope: &Scope, wanted: &Project, home: &str) -> Result<()> {
     let links: Vec<_> = wanted.clusters.values().map(|one| (one, scope.app.fleet.link(one))).collect();
-    let (mut findings, mut is_tested) = (Findings::default(), false);
+    let mut findings = Findings::default();
+    let mut is_tested = false;
     for answers in join_all(links.iter().map(|(cluster, link)| ask_leader(cluster, link, wanted))).await {
         is_tested |= answers.is_tested;
         findings.append(answers.findings);
     }
     findings.verdict()?;
-    let (mut findings, mut moved, person) = (Findings::default(), Vec::new(), scope.author().name);
+    let mut findings = Findings::default();
+    let mut moved = Vec::new();
+    let person = scope.author().name;
     let all = join_all(links.iter().map(|(cluster, link)| move_sealed(cluster, link, home, &person))).await;
     for ((cluster, _), answers) in links.iter().zip(all) {
         is_tested |= answers.is_tested;
@@ -148,7 +153,8 @@ async fn try_everywhere(scope: &Scope, wanted: &Project, home: &str) -> Result<(
 }
 
 async fn ask_leader(cluster: &Cluster, link: &Link, wanted: &Project) -> Answers {
-    let (view, mut answers) = (link.view(), Answers::default());
+    let view = link.view();
+    let mut answers = Answers::default();
     let (Some(_), Some(mut access)) = (view.leader(), wanted.access()) else { return answers };
     let test = async {
         // The local copy lacks it.
@@ -169,7 +175,8 @@ async fn ask_leader(cluster: &Cluster, link: &Link, wanted: &Project) -> Answers
 }
 
 async fn move_sealed(cluster: &Cluster, link: &Link, home: &str, person: &str) -> Answers {
-    let (view, mut answers) = (link.view(), Answers::default());
+    let view = link.view();
+    let mut answers = Answers::default();
     let sealed: Vec<_> = view.members.iter().filter(|member| member.is(MemberState::Sealed)).collect();
     let calls = sealed.iter().map(|member| async {
         Ok(link.client()?.key_admin().kms_override_for(person, &member.endpoint, home, "").await?.findings)

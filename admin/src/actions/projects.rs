@@ -10,7 +10,8 @@ pub type Tags = BTreeMap<String, String>;
 
 /// Its creator owns it. The scope moves into it.
 pub async fn create(scope: &mut Scope, name: &str, tags: Tags) -> Result<()> {
-    let (mut project, creator) = (Project::new(model::name(name)?), scope.account.id);
+    let mut project = Project::new(model::name(name)?);
+    let creator = scope.account.id;
     project.tags = checked(tags)?;
     let create = |organization: &mut Organization| {
         check_free(organization, &project.name)?;
@@ -24,7 +25,8 @@ pub async fn create(scope: &mut Scope, name: &str, tags: Tags) -> Result<()> {
 }
 
 pub async fn rename(scope: &mut Scope, name: &str) -> Result<()> {
-    let (id, name) = (scope.project()?.id, model::name(name)?);
+    let id = scope.project()?.id;
+    let name = model::name(name)?;
     let rename = |organization: &mut Organization| {
         let old = std::mem::take(&mut organization.project_mut(id)?.name);
         check_free(organization, &name)?;

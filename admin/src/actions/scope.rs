@@ -208,7 +208,8 @@ impl Scope {
     fn start_following(&self) -> Result<Vec<tokio::task::JoinHandle<Result<()>>>> {
         let project = self.project()?;
         let start = |cluster| {
-            let (app, place) = (self.app.clone(), self.place(project, cluster));
+            let app = self.app.clone();
+            let place = self.place(project, cluster);
             tokio::spawn(async move { follow(&app, place).await })
         };
         Ok(project.clusters.values().filter(|cluster| project.is_ahead_of(cluster)).map(start).collect())

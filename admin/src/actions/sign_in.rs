@@ -31,7 +31,9 @@ pub async fn check_password(scope: &Scope, typed: &str) -> Result<()> {
 
 /// Uses up a code of the app or a recovery code, and says which it was.
 pub async fn check_code(scope: &mut Scope, typed: &str) -> Result<&'static str> {
-    let (app, id, hash) = (scope.app.clone(), scope.account.id, totp::recovery_hash(typed));
+    let app = scope.app.clone();
+    let id = scope.account.id;
+    let hash = totp::recovery_hash(typed);
     let factor =
         scope.account.second_factor.clone().ok_or_else(|| Problem::invalid("You have no second factor."))?;
     // They can't be guessed, so they also work while somebody else guesses.

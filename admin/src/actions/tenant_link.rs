@@ -198,7 +198,8 @@ impl LinkHolder {
         if key.is_empty() {
             return Err(Problem::missing("your key"));
         }
-        let (name, link_digest) = (self.tenant.name.clone(), self.tenant.link_digest.clone());
+        let name = self.tenant.name.clone();
+        let link_digest = self.tenant.link_digest.clone();
         let author = Author {
             name: format!("The holder of the link of the tenant {name}"),
             address: Some(self.address),

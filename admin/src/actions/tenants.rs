@@ -197,7 +197,8 @@ pub async fn test(scope: &Scope, cluster: &str, name: &str) -> Result<Vec<Tenant
 pub async fn new_link(scope: &mut Scope, cluster: &str, name: &str) -> Result<String> {
     scope.require(Right::OwnKey)?;
     let token = Token::generate(scope.project()?.cluster(cluster)?.id, name);
-    let (text, digest) = (format!("make a link for the tenant {name}"), token.digest());
+    let text = format!("make a link for the tenant {name}");
+    let digest = token.digest();
     order(scope, cluster, text, |tenants| async move { tenants.set_link(name, &digest).await }).await?;
     Ok(format!("{}/tenant?token={token}", scope.app.config.origin()))
 }

@@ -18,7 +18,8 @@ const MAX_EXPORTED_LINE_BYTES: usize = 3000;
 /// `None` for a damaged line, which a verification reports. `key` says which Regions the member depends on.
 pub fn to_event(line: &str, project: Id, source: Source, key: Option<&EncryptionStatus>) -> Option<Event> {
     let parsed: Value = serde_json::from_str(line).ok()?;
-    let (fields, failure) = (&parsed["event"], parsed["outcome"]["failed"].as_str());
+    let fields = &parsed["event"];
+    let failure = parsed["outcome"]["failed"].as_str();
     let what = match fields["what"].as_str()? {
         // A peer's denial is not this member's.
         "verdict_changed" if parsed["who"].as_str()?.starts_with("member ") => DENIAL_REPORTED,
@@ -78,7 +79,8 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         Access, AuditLogs, BackupTests, Backups, DatabaseLogins, Keys, Other, Refusals, Revocations,
         Rotations,
     };
-    let (first_key, call) = (&fields["keys"][0], fields["call"].as_str().unwrap_or_default());
+    let first_key = &fields["keys"][0];
+    let call = fields["call"].as_str().unwrap_or_default();
     match what {
         "keys_created" if first_key["level"] == "database" && first_key["version"] != 1 => {
             (Rotations, "Rotated to {keys}")

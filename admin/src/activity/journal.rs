@@ -119,11 +119,14 @@ impl Journal {
 
     /// The events of a project, of a whole organization, or of its [`own_list`].
     pub fn find(&self, owner: Id, filter: &Filter) -> Result<Found> {
-        let (database, list, mut found) = (self.open()?, list(owner, filter.topic), Found::default());
+        let database = self.open()?;
+        let list = list(owner, filter.topic);
+        let mut found = Found::default();
         let transaction = database.begin_read()?;
-        let (index, events) = (transaction.open_table(INDEX)?, transaction.open_table(EVENTS)?);
-        let (first, last) =
-            (Position::new(*filter.period.start(), [0; 12]), Position::new(*filter.period.end(), [0xff; 12]));
+        let index = transaction.open_table(INDEX)?;
+        let events = transaction.open_table(EVENTS)?;
+        let first = Position::new(*filter.period.start(), [0; 12]);
+        let last = Position::new(*filter.period.end(), [0xff; 12]);
         let [first, last] = [first, filter.start.unwrap_or(last).min(last).max(first)]
             .map(|position| [&list[..], &position.0].concat());
         let begun = Instant::now();
@@ -148,7 +151,8 @@ impl Journal {
     pub fn unsent(&self, limit: usize) -> Result<Vec<(Id, Event)>> {
         let database = self.open()?;
         let transaction = database.begin_read()?;
-        let (unsent, events) = (transaction.open_table(UNSENT)?, transaction.open_table(EVENTS)?);
+        let unsent = transaction.open_table(UNSENT)?;
+        let events = transaction.open_table(EVENTS)?;
         unsent
             .iter()?
             .take(limit)
@@ -273,7 +277,8 @@ impl<'a> Writer<'a> {
         if before.as_ref() == Some(current) || is_still_empty {
             return Ok(());
         }
-        let (is_complete, mut changes) = (before.is_none(), current.clone());
+        let is_complete = before.is_none();
+        let mut changes = current.clone();
         let before = before.unwrap_or_default();
         if of == Held::KeyStates {
             for text in key_states::news(&before, current) {
@@ -298,7 +303,9 @@ impl<'a> Writer<'a> {
     }
 
     fn put(&mut self, organization: Id, event: &Event, is_new: bool) -> Result<()> {
-        let (position, owners, topic) = (Position::of(event), owners(organization, event), event.topic());
+        let position = Position::of(event);
+        let owners = owners(organization, event);
+        let topic = event.topic();
         if self.events.get(&position.0[..])?.is_some() {
             return Ok(());
         }

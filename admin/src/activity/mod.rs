@@ -86,7 +86,8 @@ impl Activity {
 
     /// Records how `current` differs from what was recorded before.
     pub fn track(&self, organization: Id, project: Option<Id>, of: Held, current: Holdings) {
-        let (mut known, place) = (lock(&self.holdings), (project.unwrap_or(organization), of));
+        let mut known = lock(&self.holdings);
+        let place = (project.unwrap_or(organization), of);
         if known.get(&place) != Some(&current)
             && self.add([Entry::Holdings { organization, project, of, current: current.clone() }])
         {

@@ -61,7 +61,8 @@ impl Report {
         organization: Option<Id>,
         period: &RangeInclusive<Moment>,
     ) -> Result<Self> {
-        let (mut is_cut, ever) = (false, Moment(0)..=Moment(i64::MAX));
+        let mut is_cut = false;
+        let ever = Moment(0)..=Moment(i64::MAX);
         let mut all = |owner, topic, times: &RangeInclusive<Moment>| -> Result<Vec<Event>> {
             let limit = if topic == Topic::Holdings { usize::MAX } else { MAX_EVENTS };
             let found = journal.find(owner, &Filter::new(Some(topic), times.clone(), limit))?;
@@ -73,7 +74,8 @@ impl Report {
             from <= *period.end() && until.is_none_or(|until| until >= *period.start())
         };
         let holdings = all(project, Topic::Holdings, &ever)?;
-        let (mut keys, mut roles) = (tenures(&holdings, Held::Keys), tenures(&holdings, Held::Roles));
+        let mut keys = tenures(&holdings, Held::Keys);
+        let mut roles = tenures(&holdings, Held::Roles);
         if let Some(organization) = organization {
             roles.extend(tenures(&all(own_list(organization), Topic::Holdings, &ever)?, Held::Roles));
         }
@@ -159,7 +161,8 @@ impl Report {
 }
 
 fn tenures(events: &[Event], wanted: Held) -> Vec<Tenure> {
-    let (mut open, mut all) = (BTreeMap::<&String, BTreeMap<&String, Moment>>::new(), Vec::new());
+    let mut open = BTreeMap::<&String, BTreeMap<&String, Moment>>::new();
+    let mut all = Vec::new();
     let tenure = |holder: &String, (held, from): (&String, Moment), until| Tenure {
         holder: holder.clone(),
         held: held.clone(),
@@ -171,8 +174,8 @@ fn tenures(events: &[Event], wanted: Held) -> Vec<Tenure> {
         let Some(Fact::Holdings { of, changes, is_complete }) = &event.fact else { continue };
         let others: Vec<_> = if *is_complete { open.keys().copied().collect() } else { Vec::new() };
         for holder in changes.keys().chain(others).filter(|_| *of == wanted) {
-            let (had, has) =
-                (open.entry(holder).or_default(), changes.get(holder).map_or(&[][..], Vec::as_slice));
+            let had = open.entry(holder).or_default();
+            let has = changes.get(holder).map_or(&[][..], Vec::as_slice);
             all.extend(
                 had.extract_if(.., |held, _| !has.contains(held))
                     .map(|ended| tenure(holder, ended, Some(event.created))),
@@ -274,7 +277,9 @@ mod tests {
 
     #[test]
     fn a_role_is_reported_for_the_periods_in_which_it_was_held() {
-        let (folder, project, now) = (tempfile::tempdir().unwrap(), Id::generate(), Moment::now());
+        let folder = tempfile::tempdir().unwrap();
+        let project = Id::generate();
+        let now = Moment::now();
         let journal = Journal::new(folder.path(), RecordsKey::new(&[0; 32]));
         for holders in [&["ada", "bob"][..], &["ada"], &["ada"]] {
             let current = holders.iter().map(|name| (name.to_string(), vec!["Owner".to_owned()])).collect();

@@ -163,7 +163,8 @@ impl Book {
         recipients: impl Fn(&Alert) -> BTreeSet<Recipient>,
     ) {
         self.remember_inventories(&seen);
-        let (before, mut news) = (std::mem::take(&mut self.since), Vec::new());
+        let before = std::mem::take(&mut self.since);
+        let mut news = Vec::new();
         let mut has_lasted = |cluster: Option<Id>, condition: &Condition, times: u32| {
             let key = (cluster, condition.kind.clone(), condition.subject.clone());
             let since = before.get(&key).copied().unwrap_or(now).min(now);
@@ -177,7 +178,8 @@ impl Book {
                 (alert.resolved, alert.updated, self.is_changed) = (Some(now), now, true);
                 continue;
             };
-            let (old, unheard) = (&alert.condition, &alert.condition.witnesses & &seen.unheard);
+            let old = &alert.condition;
+            let unheard = &alert.condition.witnesses & &seen.unheard;
             // An older version may have stored it without its subject.
             let is_same = |new: &mut Condition| {
                 new.kind == old.kind && (new.subject == old.subject || old.subject.is_empty())
@@ -199,7 +201,8 @@ impl Book {
         for Observation { cluster, conditions, .. } in seen {
             for condition in conditions {
                 if has_lasted(cluster.as_ref().map(|(id, _)| *id), &condition, condition.patience) {
-                    let (id, cluster) = (Id::generate(), cluster.clone());
+                    let id = Id::generate();
+                    let cluster = cluster.clone();
                     news.push(Alert {
                         id,
                         cluster,
@@ -316,10 +319,8 @@ mod tests {
         /// The new mails after a look at `second`, with a patience of 30 s.
         fn look(&mut self, second: i64, members: impl Into<Vec<MemberView>>) -> String {
             let project = self.organization.projects.values().next().unwrap();
-            let (seen, before) = (
-                Observation::of_cluster(project, &self.cluster, &view(members), Moment(second)),
-                self.book.outbox.len(),
-            );
+            let seen = Observation::of_cluster(project, &self.cluster, &view(members), Moment(second));
+            let before = self.book.outbox.len();
             self.book.update(vec![seen], Moment(second), 30, |alert| {
                 alert.recipients(&self.organization, project)
             });
@@ -360,8 +361,9 @@ mod tests {
 
     #[test]
     fn a_revocation_is_told_once_and_is_over_only_when_all_members_are_back() {
-        let (mut scene, denied, fine) =
-            (Scene::new(), |id| member(id, "denied"), |id| member(id, "accessible"));
+        let mut scene = Scene::new();
+        let denied = |id| member(id, "denied");
+        let fine = |id| member(id, "accessible");
         assert_eq!(scene.look(0, [denied(1), fine(2)]), "+denial_pending");
         assert!(matches!(scene.book.outbox[1].to, Recipient::Webhook(_)));
         assert_eq!(scene.look(1, [denied(1), denied(2)]), "");
@@ -378,7 +380,8 @@ mod tests {
 
     #[test]
     fn the_list_of_keys_is_in_the_notice_and_outlasts_silence_and_a_restart() {
-        let (mut scene, mut denied) = (Scene::new(), member(1, "denied"));
+        let mut scene = Scene::new();
+        let mut denied = member(1, "denied");
         let keys = vec![inventory::InventoryKey { cmk_arn: examples::KEY.to_owned(), ..Default::default() }];
         denied.status.as_mut().unwrap().key_inventory =
             Some(inventory::KeyInventory { keys, ..Default::default() });

@@ -229,7 +229,8 @@ impl Observation {
     }
 
     fn look_at(&mut self, member: &MemberView) {
-        let (id, health) = (member.id, member.health());
+        let id = member.id;
+        let health = member.health();
         if !member.is(MemberState::Serving) || health == Health::Unknown {
             self.unheard.insert(id);
         }

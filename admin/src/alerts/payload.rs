@@ -39,7 +39,8 @@ pub struct AlertView {
 
 impl AlertView {
     pub fn new(project: &Project, alert: &Alert) -> Self {
-        let (condition, acknowledgement) = (&alert.condition, alert.acknowledgement.as_ref());
+        let condition = &alert.condition;
+        let acknowledgement = alert.acknowledgement.as_ref();
         let kind = condition.alert_type();
         let config = project.alert_configs.values().find(|config| config.kind == kind);
         Self {

@@ -51,7 +51,8 @@ impl Call {
 
     /// The requested page of `all`.
     pub fn page<T>(&self, all: impl IntoIterator<Item = T>) -> Result<Page<T>> {
-        let (all, (skip, size)): (Vec<_>, _) = (all.into_iter().collect(), self.range()?);
+        let all: Vec<_> = all.into_iter().collect();
+        let (skip, size) = self.range()?;
         self.page_of(all.len(), all.into_iter().skip(skip).take(size).collect())
     }
 

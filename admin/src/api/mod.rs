@@ -123,7 +123,8 @@ impl Api {
             .routes
             .at(request.path())
             .map_err(|_| Problem::not_found("RESOURCE_NOT_FOUND", "endpoint"))?;
-        let ((prefix, operations), path) = (found.value, Fields::of_path(&found.params));
+        let (prefix, operations) = found.value;
+        let path = Fields::of_path(&found.params);
         let Some(operation) = operations.iter().find(|operation| operation.method == request.method) else {
             headers.push(("allow", listed(operations.iter().map(|operation| &operation.method))));
             return Err(Problem::new(

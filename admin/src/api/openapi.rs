@@ -15,7 +15,8 @@ const ABOUT: &str = "Manages the customer keys of Coffer's replica sets. Most pa
 pub fn description(origin: &str) -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|settings| settings.definitions_path = "/components/schemas".into());
-    let (mut schemas, mut paths) = (settings.into_generator(), json!({}));
+    let mut schemas = settings.into_generator();
+    let mut paths = json!({});
     for operation in resources::all() {
         let path = format!("{}{}", operation.prefixes[0].path(), operation.path);
         paths[path][operation.method.as_str().to_lowercase()] = describe(&operation, &mut schemas);

@@ -25,7 +25,8 @@ impl ActivityCopy {
     /// Returns whether more is to be sent.
     pub async fn step(&mut self, app: &App) -> Result<bool> {
         app.records.available()?;
-        let (reads, organizations) = (app.records.reads(), app.records.all());
+        let reads = app.records.reads();
+        let organizations = app.records.all();
         if !self.is_restored && !organizations.is_empty() {
             restore(app).await?;
             self.is_restored = true;
@@ -47,8 +48,8 @@ impl ActivityCopy {
 
 async fn restore(app: &App) -> Result<()> {
     app.records.database.expire_activity().await?;
-    let (is_new, mut after) =
-        (app.activity.with(|journal| journal.mark(RESTORED)).await? == 0, String::new());
+    let is_new = app.activity.with(|journal| journal.mark(RESTORED)).await? == 0;
+    let mut after = String::new();
     while is_new && let Some(events) = app.records.database.read_activity(&mut after, BATCH as u64).await? {
         write(
             app,
@@ -61,7 +62,8 @@ async fn restore(app: &App) -> Result<()> {
 
 /// Those of the command line, and those from before this journal.
 async fn import_changes(app: &App, organization: Id) -> Result<()> {
-    let (name, now) = (move || format!("changes of {organization}"), Moment::now());
+    let name = move || format!("changes of {organization}");
+    let now = Moment::now();
     let since = Moment(app.activity.with(move |journal| journal.mark(&name())).await?.cast_signed());
     let filter = EventFilter { from: Some(since.plus(-OVERLAP_SECONDS)), ..EventFilter::default() };
     for skip in (0..).step_by(BATCH) {

@@ -37,7 +37,8 @@ struct Courier {
 }
 
 pub async fn run(app: &Arc<App>, stop: &CancellationToken) {
-    let (mails, webhooks) = (Semaphore::new(MAILS), Semaphore::new(WEBHOOKS));
+    let mails = Semaphore::new(MAILS);
+    let webhooks = Semaphore::new(WEBHOOKS);
     let courier = Arc::new(Courier { app: app.clone(), stop: stop.clone(), mails, webhooks });
     let mut senders: HashMap<(Id, Recipient), JoinHandle<_>> = HashMap::new();
     while stop.run_until_cancelled(sleep(PERIOD)).await.is_some() {
@@ -61,14 +62,16 @@ pub async fn run(app: &Arc<App>, stop: &CancellationToken) {
 impl Courier {
     /// Ends when nothing is left for `to`, or at a stop.
     async fn serve(self: Arc<Self>, organization: Id, project: Id, to: Recipient) -> Option<()> {
-        let (books, mut pause) = (&self.app.books, PAUSES.0);
+        let books = &self.app.books;
+        let mut pause = PAUSES.0;
         let places = if matches!(to, Recipient::Email(_)) { &self.mails } else { &self.webhooks };
         loop {
             let notice =
                 books.with(project, |book| book.outbox.iter().find(|notice| notice.to == to).cloned());
             // Records the last notice as sent, and this one's alert as raised, before anything more goes out.
             books.save(project).await;
-            let (notice, place) = (notice?, self.stop.run_until_cancelled(places.acquire()).await?);
+            let notice = notice?;
+            let place = self.stop.run_until_cancelled(places.acquire()).await?;
             let current = self.app.records.get(organization)?.projects.get(&project)?.clone();
             let result = timeout(SEND_LIMIT, self.send(&current, &notice))
                 .await

@@ -17,7 +17,8 @@ const SEND_LIMIT: Duration = Duration::from_secs(60);
 const BATCH: usize = 500;
 
 pub async fn run(app: &App, siem: &Siem) {
-    let (mut size, mut pause) = (BATCH, PERIOD);
+    let mut size = BATCH;
+    let mut pause = PERIOD;
     loop {
         let sent = send_batch(app, siem, size).await;
         let before = std::mem::replace(&mut siem.progress.lock().failure, sent.clone().err());

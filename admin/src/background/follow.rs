@@ -47,7 +47,8 @@ pub async fn follow(app: &App, place: Place) -> Result<()> {
     app.records.available()?;
     let organization = app.records.get(place.organization);
     let Some((project, cluster)) = place.find(organization.as_deref()) else { return Ok(()) };
-    let (mut applied, mut result) = (cluster.applied, Ok(()));
+    let mut applied = cluster.applied;
+    let mut result = Ok(());
     if project.is_ahead_of(cluster) {
         result = apply(&link, project, &cluster.name, &mut applied).await;
         link.update(|view| view.refusal = result.clone().err().map(|problem| problem.detail));
@@ -68,7 +69,8 @@ pub async fn follow(app: &App, place: Place) -> Result<()> {
 /// Confirms the project's key to a sealed member that waits for exactly that (CK0025). A member accepts a key that its file
 /// doesn't name only from its peers or an operator, so one without peers would not start after its owner changed the key.
 pub async fn vouch(app: &App, place: Place, link: &Link) -> Result<()> {
-    let (organization, view) = (app.records.get(place.organization), link.view());
+    let organization = app.records.get(place.organization);
+    let view = link.view();
     let Some(key) = place.find(organization.as_deref()).and_then(|(project, _)| project.key.as_ref()) else {
         return Ok(());
     };
@@ -85,11 +87,12 @@ pub async fn vouch(app: &App, place: Place, link: &Link) -> Result<()> {
 }
 
 async fn apply(link: &Link, project: &Project, name: &str, applied: &mut Revisions) -> Result<()> {
-    let ((keys, _), wanted) = (link.leader().await?, project.revisions);
+    let (keys, _) = link.leader().await?;
+    let wanted = project.revisions;
     // Returns the version of the settings.
     let accepted = |answer: KmsChangeResponse| {
-        let (mut findings, version) =
-            (Findings::default(), answer.settings.as_ref().map_or(0, |new| new.version));
+        let mut findings = Findings::default();
+        let version = answer.settings.as_ref().map_or(0, |new| new.version);
         findings.add_change(name, Ok(answer));
         findings.verdict().map(|_| version)
     };

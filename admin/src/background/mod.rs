@@ -76,8 +76,9 @@ pub async fn run(app: Arc<App>, stop: CancellationToken) {
 async fn supervise(app: &Arc<App>, stop: &CancellationToken) {
     let mut watchers: HashMap<Id, AbortOnDropHandle<()>> = HashMap::new();
     while !stop.is_cancelled() {
-        let (mut before, organizations, mut projects) =
-            (std::mem::take(&mut watchers), app.records.all(), HashSet::new());
+        let mut before = std::mem::take(&mut watchers);
+        let organizations = app.records.all();
+        let mut projects = HashSet::new();
         let all = || {
             organizations.iter().flat_map(|organization| {
                 organization.projects.values().map(move |project| (organization, project))

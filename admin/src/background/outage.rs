@@ -45,7 +45,8 @@ pub async fn store_pending(app: &App, id: Id) -> Result<()> {
 /// Names the new home Region to sealed members that wait for the old one: they were down when it changed, and get settings
 /// only once they are unsealed. Returns whether it called one.
 pub async fn redirect(app: &App, place: Place, link: &Link) -> Result<bool> {
-    let (organization, view) = (app.records.get(place.organization), link.view());
+    let organization = app.records.get(place.organization);
+    let view = link.view();
     let Some((project, cluster)) = place.find(organization.as_deref()) else { return Ok(false) };
     let pending = app.pending.key_of(project);
     let is_behind = pending.is_some() || cluster.applied.key != project.revisions.key;

@@ -27,7 +27,8 @@ pub struct RoleReader {
 impl RoleReader {
     /// Returns false if a member has failed to answer, as those of older versions do.
     pub async fn step(&mut self, app: &App, place: Place, link: &Link) -> bool {
-        let (view, now) = (link.view(), Moment::now());
+        let view = link.view();
+        let now = Moment::now();
         let marks: Marks = view.members.iter().map(|member| member.current().map(marks_of)).collect();
         let is_current =
             self.read.as_ref().is_some_and(|(at, known)| at.elapsed() < PERIOD && *known == marks);

@@ -22,7 +22,8 @@ pub enum Banner {
 impl Visit {
     /// The most urgent first.
     pub fn banners(&self) -> Vec<Banner> {
-        let (app, mut banners) = (&self.scope.app, Vec::new());
+        let app = &self.scope.app;
+        let mut banners = Vec::new();
         let mut read_only = app.records.available().err();
         // Whoever revokes a key is told to disable the former ones too, and must not be warned against that.
         let mut unrevoked = Vec::new();
@@ -73,8 +74,8 @@ impl Visit {
     fn old_keys_of(&self, project: &Project) -> Vec<String> {
         let mut lines = Vec::new();
         for (cluster, view) in self.scope.views(project) {
-            let (name, needed) =
-                (|| format!("{} / {}", project.name, cluster.name), view.old_keys(project, cluster));
+            let name = || format!("{} / {}", project.name, cluster.name);
+            let needed = view.old_keys(project, cluster);
             let open = |kind: &str| -> Vec<Condition> {
                 let books = &self.scope.app.books;
                 books.with(project.id, |book| {

@@ -101,9 +101,11 @@ pub fn charts(points: &[Point], incidents: &[(Moment, Incident)], step: i64, now
         let line = |&(name, value): &Measure| {
             let values: Vec<_> =
                 points.iter().filter_map(|point| Some((point.start.0 - first.0, value(point)?))).collect();
-            let (mut path, mut before) = (String::new(), None);
+            let mut path = String::new();
+            let mut before = None;
             for &(time, value) in &values {
-                let (x, y) = ((SIZE * time as f32 / seconds) as i32, (SIZE - SIZE * value / top) as i32);
+                let x = (SIZE * time as f32 / seconds) as i32;
+                let y = (SIZE - SIZE * value / top) as i32;
                 // A point after a gap is drawn as a dot.
                 let _ = if before.replace(time) == Some(time - step) {
                     write!(path, "L{x} {y}")

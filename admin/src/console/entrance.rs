@@ -71,8 +71,9 @@ pub fn person(console: &Console, request: &Request, email: &str) -> Option<Scope
 
 pub async fn login(console: &Console, request: &Request, form: Option<Fields>) -> Result<Response> {
     let Some(form) = form else { return html(&LoginPage::new(console, None)) };
-    let (email, next, draft) =
-        (&form.get("email").trim().to_lowercase(), form.get("next"), form.get("draft"));
+    let email = &form.get("email").trim().to_lowercase();
+    let next = form.get("next");
+    let draft = form.get("draft");
     let scope = person(console, request, email);
     let hash = scope.as_ref().and_then(|scope| scope.account.password());
     if let Err(problem) =
@@ -85,7 +86,8 @@ pub async fn login(console: &Console, request: &Request, form: Option<Fields>) -
         ));
     }
     let scope = scope.ok_or_else(|| Problem::internal("a password was right without an account"))?;
-    let (way, draft) = ("a password".to_owned(), Fields::decode(draft.as_bytes()));
+    let way = "a password".to_owned();
+    let draft = Fields::decode(draft.as_bytes());
     admit(console, scope, FirstStep { way, next: next.to_owned(), draft, identity: None }).await
 }
 

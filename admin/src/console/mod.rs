@@ -118,7 +118,8 @@ impl Console {
     async fn visit(&self, request: &Request, form: Option<Fields>) -> Result<Response> {
         let found =
             self.routes.at(request.path()).map_err(|_| Problem::not_found("RESOURCE_NOT_FOUND", "page"))?;
-        let (page, path) = (*found.value, Fields::of_path(&found.params));
+        let page = *found.value;
+        let path = Fields::of_path(&found.params);
         let Some((mut scope, mut session)) =
             self.resume(request).filter(|(_, session)| session.awaiting_code.is_none())
         else {

@@ -32,7 +32,8 @@ impl Revocation {
         let has_access = !those(|member| member.health() == Health::Accessible).is_empty();
         let mut serving = those(|member| member.is(MemberState::Serving));
         serving.retain(|id| denied.contains(id));
-        let (name, since) = (format!("{} / {}", project.name, cluster.name), alert.since().readable());
+        let name = format!("{} / {}", project.name, cluster.name);
+        let since = alert.since().readable();
         // At first, the others have only not noticed it yet.
         let headline = match has_access && serving.is_empty() {
             true => format!("{name}: members were denied the key at {since}. Others report access."),

@@ -63,8 +63,8 @@ impl Session {
             )
         });
         let [id, form_token, new_factor] = [(); 3].map(|()| Secret::generate());
-        let (login, factor) =
-            (account.login.clone(), account.second_factor.as_ref().map(|factor| factor.secret.clone()));
+        let login = account.login.clone();
+        let factor = account.second_factor.as_ref().map(|factor| factor.secret.clone());
         Self {
             id,
             account: account.id,
@@ -143,7 +143,8 @@ mod tests {
     #[test]
     fn only_people_extend_a_session_and_only_for_twelve_hours() {
         for (by_person, end) in [(false, 30), (true, 720)] {
-            let (sessions, start) = (Sessions::default(), Instant::now());
+            let sessions = Sessions::default();
+            let start = Instant::now();
             let cookie = sessions.begin(Session::new(&person("ada@example.com"), Fields::default(), start));
             let has_ended = |minute: &u64| {
                 sessions.resume(&cookie, by_person, start + Duration::from_secs(minute * 60)).is_none()
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_message_is_shown_once_and_not_to_a_refresh() {
-        let (sessions, now) = (Sessions::default(), Instant::now());
+        let sessions = Sessions::default();
+        let now = Instant::now();
         let cookie =
             sessions.begin(Session::new(&person("ada@example.com"), Fields::decode(b"name=shop"), now));
         let shown = [false, true, true]

@@ -116,8 +116,8 @@ impl TenantView<'_> {
 
     /// What the key's owner needs to let members in. Before it has named a key, that of both services which a link can set.
     pub fn to_allow(tenant: &Tenant) -> Vec<(&'static str, &str)> {
-        let (login, is_open) =
-            (tenant.login.clone().unwrap_or_default(), tenant.key_version == 0 && !tenant.is_removed);
+        let login = tenant.login.clone().unwrap_or_default();
+        let is_open = tenant.key_version == 0 && !tenant.is_removed;
         let aws = [("The external ID that the role in AWS must require", tenant.external_id.as_str())];
         let vault = [
             ("The subject that Vault must accept, for the audience coffer", tenant.id.as_str()),

@@ -30,7 +30,8 @@ pub struct Excerpt<T> {
 
 impl<T> Excerpt<T> {
     fn of(all: Vec<T>, limit: usize) -> Self {
-        let (mut first, more) = (Vec::new(), all.len().saturating_sub(limit));
+        let mut first = Vec::new();
+        let more = all.len().saturating_sub(limit);
         first.extend(all.into_iter().take(limit));
         Self { first, more }
     }

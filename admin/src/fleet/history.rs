@@ -185,7 +185,8 @@ mod tests {
 
     #[test]
     fn percentiles_are_of_their_own_step_and_a_denial_is_marked_once() {
-        let (mut history, mut histogram) = (History::default(), Vec::new());
+        let mut history = History::default();
+        let mut histogram = Vec::new();
         for (second, micros, verdict) in [(0, 1, "accessible"), (5, 100_000, "denied"), (15, 1000, "denied")]
         {
             (0..100).for_each(|_| latency::count(&mut histogram, micros));

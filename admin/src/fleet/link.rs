@@ -243,7 +243,8 @@ impl Link {
     }
 
     pub async fn are_details_due(&self) -> bool {
-        let (read, view) = (self.details_read.lock().await, self.view());
+        let read = self.details_read.lock().await;
+        let view = self.view();
         let is_current =
             read.as_ref().is_some_and(|(at, marks)| at.elapsed() < DETAILS_PERIOD && *marks == self.marks());
         view.leader().is_some() && (!is_current || view.tasks().next().is_some())
@@ -253,7 +254,8 @@ impl Link {
     pub async fn read_details(&self) -> Result<Details> {
         let mut read = self.details_read.lock().await;
         *read = None;
-        let ((keys, leader), marks) = (self.leader().await?, self.marks());
+        let (keys, leader) = self.leader().await?;
+        let marks = self.marks();
         let settings = keys.kms_show(&leader).await?.settings.unwrap_or_default();
         let access = keys.show_access(&leader).await?.access.unwrap_or_default();
         // A replica set that never had a key has no settings, and refuses this call.

@@ -29,8 +29,8 @@ impl Buckets {
     pub fn take(&self, key: impl Hash, now: Instant) -> Result<u32, u64> {
         let mut all = lock(&self.full_at);
         let full_at = all.entry(self.hasher.hash_one(key) % SLOTS).or_insert(now);
-        let (debt, limit) =
-            (full_at.saturating_duration_since(now) + self.refill, self.refill * self.capacity);
+        let debt = full_at.saturating_duration_since(now) + self.refill;
+        let limit = self.refill * self.capacity;
         let left = limit.checked_sub(debt).ok_or_else(|| (debt - limit).as_secs_f64().ceil() as u64)?;
         *full_at = now + debt;
         Ok((left.as_nanos() / self.refill.as_nanos()) as u32)
@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn a_bucket_empties_and_refills_up_to_its_capacity() {
-        let (buckets, start) = (Buckets::new(2, Duration::from_secs(10)), Instant::now());
+        let buckets = Buckets::new(2, Duration::from_secs(10));
+        let start = Instant::now();
         let taken =
             [0, 0, 0, 4, 10, 1000].map(|second| buckets.take("a", start + Duration::from_secs(second)));
         assert_eq!(taken, [Ok(1), Ok(0), Err(10), Err(6), Ok(0), Ok(1)]);

@@ -115,7 +115,9 @@ mod tests {
 
     #[test]
     fn a_proof_holds_once_for_its_own_request_and_key() {
-        let (nonces, now, hash) = (Nonces::default(), Moment::now(), hash_key("public", &Secret::generate()));
+        let nonces = Nonces::default();
+        let now = Moment::now();
+        let hash = hash_key("public", &Secret::generate());
         let challenge = nonces.challenge(false);
         let proof = |count: u8, hash: &Secret| {
             let header = format!(r#"{challenge}, uri="/a?b=1,2", nc={count:08}, cnonce="x""#);

@@ -86,7 +86,8 @@ impl Provider {
 
     /// Where the browser goes.
     pub async fn begin(&self) -> Result<(Url, Attempt)> {
-        let (client, (challenge, verifier)) = (self.client().await?, PkceCodeChallenge::new_random_sha256());
+        let client = self.client().await?;
+        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let request = client.authorize_url(
             CoreAuthenticationFlow::AuthorizationCode,
             CsrfToken::new_random,
@@ -122,7 +123,8 @@ impl Provider {
         if is_shared && claims.authorized_party() != Some(&self.id) {
             return Err(self.refused("its token has other audiences, and its azp is not this client"));
         }
-        let (mut email, mut is_verified) = (claims.email().cloned(), claims.email_verified());
+        let mut email = claims.email().cloned();
+        let mut is_verified = claims.email_verified();
         if email.is_none() || (is_verified.is_none() && !self.trusts_email) {
             let request = client
                 .user_info(tokens.access_token().clone(), Some(claims.subject().clone()))
@@ -203,9 +205,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_provider_that_fails_is_asked_once_however_many_sign_in() {
-        let (listener, folder) =
-            (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
-        let (client_secret_file, ca) = (folder.path().join("secret"), folder.path().join("ca"));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let client_secret_file = folder.path().join("secret");
+        let ca = folder.path().join("ca");
         std::fs::write(&client_secret_file, "secret").unwrap();
         Authority::create(&ca, "test").unwrap();
         let options = OidcSection {

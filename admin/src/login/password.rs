@@ -50,7 +50,8 @@ impl Passwords {
 
     /// Takes as long without a `hash`, so that it doesn't show who has an account.
     pub async fn check(&self, address: IpAddr, name: &str, hash: Option<&str>, password: &str) -> Result<()> {
-        let (origin, now) = (origin(address), Instant::now());
+        let origin = origin(address);
+        let now = Instant::now();
         self.by_address
             .take(origin, now)
             .and_then(|_| self.by_address_and_name.take((origin, name), now))
@@ -61,7 +62,8 @@ impl Passwords {
                     format!("Too many wrong passwords. Try again in {seconds} s."),
                 )
             })?;
-        let (hash, password) = (hash.and_then(|hash| PasswordHash::new(hash).ok()), normalized(password));
+        let hash = hash.and_then(|hash| PasswordHash::new(hash).ok());
+        let password = normalized(password);
         let is_right = self.in_turn(move |argon| match hash {
             Some(hash) => argon.verify_password(password.as_bytes(), &hash).is_ok(),
             None => std::hint::black_box(argon.hash_password(password.as_bytes())).is_ok_and(|_| false),
@@ -110,7 +112,8 @@ mod tests {
 
     #[tokio::test]
     async fn guessing_is_slowed_down_and_the_owner_still_gets_in() {
-        let (passwords, right) = (Passwords::default(), "correct hörse battery");
+        let passwords = Passwords::default();
+        let right = "correct hörse battery";
         let hash = passwords.hash("correct\u{a0}ho\u{308}rse battery").await.unwrap();
         let check = async |host: u8, hash, password| {
             passwords

@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn a_token_holds_unchanged_and_for_an_hour() {
-        let (key, token) = (hmac::Key::new(hmac::HMAC_SHA256, b"key"), Token::new(Id::generate()));
+        let key = hmac::Key::new(hmac::HMAC_SHA256, b"key");
+        let token = Token::new(Id::generate());
         let text = token.encode(&key);
         let extended = text.replace(&token.expires.0.to_string(), "9999999999");
         assert_eq!(Token::decode(&key, &extended, Moment::now()), None);

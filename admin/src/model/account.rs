@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn only_the_owner_of_this_project_owns_its_key() {
-        let (project, other) = (Id::generate(), Id::generate());
+        let project = Id::generate();
+        let other = Id::generate();
         let mut account = examples::person("ada@example.com");
         account.org_roles.extend(OrgRole::ALL);
         account.project_roles.insert(other, [ProjectRole::Owner].into());

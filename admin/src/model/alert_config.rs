@@ -89,8 +89,8 @@ impl AlertType {
 impl AlertConfig {
     pub fn new(kind: AlertType, targets: Vec<Target>) -> Self {
         let notifiers = targets.into_iter().map(|target| Notifier { id: Id::generate(), target }).collect();
-        let (now, days) =
-            (Moment::now(), (kind == AlertType::KeyNeedsRotation).then_some(DEFAULT_KEY_AGE_DAYS));
+        let now = Moment::now();
+        let days = (kind == AlertType::KeyNeedsRotation).then_some(DEFAULT_KEY_AGE_DAYS);
         Self { id: Id::generate(), created: now, updated: now, kind, enabled: true, days, notifiers }
     }
 

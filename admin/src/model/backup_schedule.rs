@@ -82,7 +82,8 @@ fn items(policy: &BackupPolicy) -> Vec<PolicyItem> {
             Frequency::Weekly if days.is_multiple_of(7) => RetentionUnit::Weeks,
             _ => RetentionUnit::Days,
         };
-        let (frequency_interval, retention_value) = (short(interval), short(days / retention_unit.days()));
+        let frequency_interval = short(interval);
+        let retention_value = short(days / retention_unit.days());
         PolicyItem { frequency_type, frequency_interval, retention_unit, retention_value }
     };
     let usual = match policy.every_seconds() {
@@ -98,7 +99,10 @@ fn items(policy: &BackupPolicy) -> Vec<PolicyItem> {
 
 /// The smallest policy that takes backups as often, and keeps them as long, as every item asks.
 pub fn policy(items: &[PolicyItem]) -> Result<BackupPolicy> {
-    let (mut every, mut keep, mut weekly, mut monthly) = (u64::MAX, 0, 0, 0);
+    let mut every = u64::MAX;
+    let mut keep = 0;
+    let mut weekly = 0;
+    let mut monthly = 0;
     for item in items {
         let interval = u64::from(item.frequency_interval);
         let (period, kept) = match item.frequency_type {

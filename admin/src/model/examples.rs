@@ -16,7 +16,8 @@ pub fn cluster() -> Cluster {
 
 /// With an authorized role, and a webhook for denials.
 pub fn project() -> Project {
-    let (mut project, secret) = (Project::new("shop".to_owned()), Secret(SECRET.to_owned()));
+    let mut project = Project::new("shop".to_owned());
+    let secret = Secret(SECRET.to_owned());
     let role = IamRole::in_use("arn:aws:iam::111122223333:role/coffer", SECRET);
     project.iam_roles.insert(role.id, role);
     let config = AlertConfig::new(
@@ -29,7 +30,8 @@ pub fn project() -> Project {
 
 /// With that project, an API key, and ada, who owns everything.
 pub fn organization() -> Organization {
-    let (project, mut ada) = (project(), person("ada@example.com"));
+    let project = project();
+    let mut ada = person("ada@example.com");
     ada.org_roles = [OrgRole::Owner].into();
     ada.project_roles.insert(project.id, [ProjectRole::Owner].into());
     let login = Login::ApiKey { digest: Secret(SECRET.to_owned()), ending: String::new() };

@@ -97,7 +97,8 @@ impl IamRole {
 
     /// The role that a cluster brings along.
     pub fn in_use(arn: &str, external_id: &str) -> Self {
-        let (arn, external_id) = (Some(arn.to_owned()), Secret(external_id.to_owned()));
+        let arn = Some(arn.to_owned());
+        let external_id = Secret(external_id.to_owned());
         Self { arn, external_id, authorized: Some(Moment::now()), ..Self::new(Vec::new()) }
     }
 }
@@ -158,7 +159,8 @@ impl KeyChange {
             }
             "" => return Err(Problem::missing("the name of the key")),
             other if Service::of_name(other) != service => {
-                let (title, example) = (service.title(), service.example());
+                let title = service.title();
+                let example = service.example();
                 return Err(Problem::invalid(format!("A key in {title} is named like {example}. (CK0023)")));
             }
             same if same == old.typed => old.arn.clone(),
@@ -242,8 +244,8 @@ mod tests {
 
     fn with_key() -> Project {
         let mut project = project();
-        let (role, fallback_regions) =
-            (project.iam_roles.keys().next().map(Id::to_string), Some(vec!["EU_WEST_1".to_owned()]));
+        let role = project.iam_roles.keys().next().map(Id::to_string);
+        let fallback_regions = Some(vec!["EU_WEST_1".to_owned()]);
         project.key = KeyChange { role, fallback_regions, ..change(Some(KEY), None) }.apply(&project).ok();
         project
     }

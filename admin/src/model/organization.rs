@@ -74,7 +74,8 @@ impl Organization {
     pub fn announce_owners(&mut self, before: &Self, author: &Author) {
         let removed = before.accounts.values().filter(|account| !self.accounts.contains_key(&account.id));
         for account in self.accounts.values().chain(removed) {
-            let (old, new) = (before.accounts.get(&account.id), self.accounts.get(&account.id));
+            let old = before.accounts.get(&account.id);
+            let new = self.accounts.get(&account.id);
             if old == new {
                 continue;
             }
@@ -90,7 +91,8 @@ impl Organization {
                     }
                     _ => continue,
                 };
-                let (text, until) = (format!("{} {what}", author.name), Moment::now().plus(ANNOUNCED_FOR));
+                let text = format!("{} {what}", author.name);
+                let until = Moment::now().plus(ANNOUNCED_FOR);
                 project.announce(text, before.owners_of(project.id), until, false);
             }
         }
@@ -238,7 +240,8 @@ mod tests {
     #[test]
     fn every_way_to_a_key_is_announced_to_its_former_owners() {
         let before = examples::organization();
-        let (project, ada) = (*before.projects.keys().next().unwrap(), before.people().next().unwrap().id);
+        let project = *before.projects.keys().next().unwrap();
+        let ada = before.people().next().unwrap().id;
         let announced = |change: &dyn Fn(&mut Organization)| {
             let mut after = before.clone();
             change(&mut after);

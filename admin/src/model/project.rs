@@ -346,7 +346,8 @@ mod tests {
 
     #[test]
     fn two_deferrals_add_up_and_a_third_waits_for_their_end() {
-        let (mut project, now) = (Project::new("shop".to_owned()), Moment(1_900_000_000));
+        let mut project = Project::new("shop".to_owned());
+        let now = Moment(1_900_000_000);
         project.defer(now).unwrap();
         project.defer(now.plus(DAY)).unwrap();
         assert_eq!(project.deferred_until, now.plus(14 * DAY));

@@ -59,8 +59,8 @@ impl Mailer {
         notice: &Notice,
         to: &str,
     ) -> Result<(), Failure> {
-        let (alert, invalid) =
-            (&notice.alert, |error: &dyn std::fmt::Display| Failure::Permanent(error.to_string()));
+        let alert = &notice.alert;
+        let invalid = |error: &dyn std::fmt::Display| Failure::Permanent(error.to_string());
         let state = match (alert.resolved, alert.condition.critical) {
             (Some(_), _) => "Closed",
             (None, true) => "Critical",
@@ -107,7 +107,8 @@ fn is_final(reply: &str) -> bool {
 }
 
 fn body(config: &Config, project: &Project, Notice { alert, .. }: &Notice) -> String {
-    let (origin, condition) = (config.origin(), &alert.condition);
+    let origin = config.origin();
+    let condition = &alert.condition;
     let lead = match alert.resolved {
         Some(at) => format!("This alert was closed at {}: {}.", at.readable(), condition.title()),
         None => format!("{}.\n\nWhat to do first: {}", condition.title(), condition.advice()),

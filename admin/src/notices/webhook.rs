@@ -32,7 +32,8 @@ pub async fn send(
     let sign = |algorithm, text: &str| {
         BASE64_STANDARD.encode(hmac::sign(&hmac::Key::new(algorithm, secret.0.as_bytes()), text.as_bytes()))
     };
-    let (id, now) = (notice.id, Moment::now().0);
+    let id = notice.id;
+    let now = Moment::now().0;
     let request = Request::post("/")
         .header("content-type", "application/json")
         .header("x-mms-event", if notice.alert.resolved.is_some() { "alert.close" } else { "alert.open" })

@@ -132,7 +132,8 @@ impl Database {
         ];
         let filter = doc! { "$and": clauses.into_iter().flatten().collect::<Vec<_>>() };
         let total = self.events.count(&filter, CountOptions::default()).await.map_err(unavailable)?.count;
-        let (skip, limit) = (total.min(skip as u64), limit as u64);
+        let skip = total.min(skip as u64);
+        let limit = limit as u64;
         let options = FindOptions { sort: Some(doc! { "_id": -1 }), skip, limit, ..FindOptions::default() };
         let open = |found: &Document| {
             self.open(&format!("event {} of {organization}", found.get_str("_id").unwrap_or_default()), found)

@@ -50,7 +50,8 @@ impl StateDir {
     /// Encodes `value` at once. The future writes it, and returns whether that worked: a full disk must not keep anybody
     /// from being told of a revocation. Callers take turns for one file.
     pub fn save<T: Serialize>(&self, kind: &str, id: Id, value: &T) -> impl Future<Output = bool> + use<T> {
-        let (directory, name) = (self.path.clone(), format!("{kind}-{id}"));
+        let directory = self.path.clone();
+        let name = format!("{kind}-{id}");
         let sealed = self.key.seal(&name, value);
         let write = move || {
             let written = replace(&directory, &name, &sealed);
@@ -84,10 +85,8 @@ mod tests {
 
     /// The files are never replaced: a new format adds a directory.
     fn golden(name: &str) -> tempfile::TempDir {
-        let (golden, copy) = (
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name),
-            tempfile::tempdir().unwrap(),
-        );
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
+        let copy = tempfile::tempdir().unwrap();
         for file in golden.read_dir().unwrap().map(Result::unwrap) {
             fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
         }
@@ -112,7 +111,8 @@ mod tests {
 
     #[test]
     fn an_activity_with_a_revocation_opens() {
-        let (copy, key) = (golden("activity"), RecordsKey::new(&[0; 32]));
+        let copy = golden("activity");
+        let key = RecordsKey::new(&[0; 32]);
         let local = StateDir::open(copy.path(), key.clone()).unwrap();
         let (project, _): (_, Book) = local.load("alerts").unwrap().remove(0);
         let report =

@@ -40,7 +40,8 @@ impl UsedCodes {
     }
 
     async fn spend(&self, account: Id, factor: &SecondFactor, spend: impl FnOnce(&mut Used) -> bool) -> bool {
-        let (mut all, factor) = (self.all.lock().await, Some(account.derive(&factor.secret.0)));
+        let mut all = self.all.lock().await;
+        let factor = Some(account.derive(&factor.secret.0));
         let used = all.entry(account).or_default();
         if used.factor != factor {
             *used = Used { factor, ..Used::default() };

@@ -32,7 +32,8 @@ pub fn json(Queued { sequence, organization, event, audit_line, .. }: &Queued) -
 
 /// A message of RFC 5424, after its length as RFC 5425 has it.
 pub fn syslog_frame(queued: &Queued, own_host: &str) -> String {
-    let (event, topic) = (&queued.event, queued.event.topic());
+    let event = &queued.event;
+    let topic = queued.event.topic();
     let is_warning =
         matches!(topic, Topic::Revocations | Topic::Refusals) || event.fact == Some(Fact::Passed(false));
     let priority = FACILITY * 8 + if is_warning { WARNING } else { INFORMATIONAL };

@@ -22,10 +22,12 @@ const ROLES: [&str; 7] = [
 
 #[tokio::test]
 async fn each_role_passes_where_it_should() -> Result<()> {
-    let (cluster, double) = (lone_member("admin-roles").start().await?, Double::start().await?);
+    let cluster = lone_member("admin-roles").start().await?;
+    let double = Double::start().await?;
     let mut admin =
         Admin::start_with(&cluster, |config| config.replace("#aws_principal", "aws_principal")).await?;
-    let (org, group) = (admin.org.clone(), admin.project("Shop").await?);
+    let org = admin.org.clone();
+    let group = admin.project("Shop").await?;
     admin.adopt(&group, "c", &double.endpoints).await?;
     let mut callers = Vec::new();
     for role in ROLES {
@@ -36,13 +38,12 @@ async fn each_role_passes_where_it_should() -> Result<()> {
         .until(&format!("{group}/alerts"), |reply| reply.json()["totalCount"] != 0)
         .await?
         .between(r#""id":""#, '"')?;
-    let (key, service) = (
-        text(&admin.api_key(&org, "ORG_MEMBER").await?["id"]),
-        text(&admin.service_account(&org, "ORG_MEMBER").await?["clientId"]),
-    );
-    let (own, role) =
-        (format!("/api/coffer/v1{group}"), json!({ "providerName": "AWS", "iamAssumedRoleArn": "" }));
-    let (key_owner, managers) = ("GROUP_OWNER", "ORG_OWNER GROUP_OWNER");
+    let key = text(&admin.api_key(&org, "ORG_MEMBER").await?["id"]);
+    let service = text(&admin.service_account(&org, "ORG_MEMBER").await?["clientId"]);
+    let own = format!("/api/coffer/v1{group}");
+    let role = json!({ "providerName": "AWS", "iamAssumedRoleArn": "" });
+    let key_owner = "GROUP_OWNER";
+    let managers = "ORG_OWNER GROUP_OWNER";
     for (method, path, body, expected) in [
         (
             "GET",
@@ -160,22 +161,20 @@ async fn each_role_passes_where_it_should() -> Result<()> {
 
 #[tokio::test]
 async fn people_are_invited_and_an_organization_owner_takes_a_project_in_plain_sight() -> Result<()> {
-    let (cluster, mail) = (lone_member("admin-people").start().await?, Receiver::smtp().await?);
+    let cluster = lone_member("admin-people").start().await?;
+    let mail = Receiver::smtp().await?;
     let mut admin = Admin::start_with(&cluster, |config| config + &mail.as_smtp()).await?;
-    let (project, ada, anybody) = (
-        page_of(&admin.project("Shop").await?),
-        admin.anonymous.as_person(OWNER).await?,
-        admin.anonymous.clone(),
-    );
-    let (access, keys, defer) =
-        (format!("{project}/access"), format!("{project}/keys"), [("action", "defer")]);
+    let project = page_of(&admin.project("Shop").await?);
+    let ada = admin.anonymous.as_person(OWNER).await?;
+    let anybody = admin.anonymous.clone();
+    let access = format!("{project}/access");
+    let keys = format!("{project}/keys");
+    let defer = [("action", "defer")];
     let invited = ada
         .submit(&access, &[("action", "invite"), ("email", "Bob@example.com"), ("role", "Project Owner")])
         .await?;
-    let (link, password) = (
-        invited.between(&anybody.origin(), '<')?,
-        [("new-password", PASSWORD), ("repeated-password", PASSWORD)],
-    );
+    let link = invited.between(&anybody.origin(), '<')?;
+    let password = [("new-password", PASSWORD), ("repeated-password", PASSWORD)];
     assert_eq!(
         [anybody.post(&link, &password).await?.status, anybody.post(&link, &password).await?.status],
         [303, 410]
@@ -221,11 +220,12 @@ async fn people_are_invited_and_an_organization_owner_takes_a_project_in_plain_s
 async fn revoked_access_stays_revoked_also_against_users_of_the_database() -> Result<()> {
     let cluster = lone_member("admin-revoked").start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (org, owner) = (admin.org.clone(), admin.owner.clone());
-    let (key, service) =
-        (admin.api_key(&org, "ORG_MEMBER").await?, admin.service_account(&org, "ORG_MEMBER").await?);
-    let (first, second) =
-        (admin.anonymous.as_service(&service).await?, admin.anonymous.as_service(&service).await?);
+    let org = admin.org.clone();
+    let owner = admin.owner.clone();
+    let key = admin.api_key(&org, "ORG_MEMBER").await?;
+    let service = admin.service_account(&org, "ORG_MEMBER").await?;
+    let first = admin.anonymous.as_service(&service).await?;
+    let second = admin.anonymous.as_service(&service).await?;
     let records = cluster.client()?.database("coffer_admin").collection("organizations");
     let old = records.find_one(&doc! {}, FindOptions::default()).await?.unwrap();
 

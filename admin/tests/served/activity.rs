@@ -13,7 +13,8 @@ use crate::support::*;
 async fn events_are_kept_once_and_come_back_from_the_records() -> Result<()> {
     let mut cluster = lone_member("admin-activity").start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, all) = (admin.project("=Shop").await?, format!("/api/coffer/v1{}/activity", admin.org));
+    let group = admin.project("=Shop").await?;
+    let all = format!("/api/coffer/v1{}/activity", admin.org);
     admin.adopt(&group, "@orders<i>", &cluster.endpoints()).await?;
     admin.anonymous.post("/login", &[("email", OWNER), ("password", "a wrong one")]).await?;
     admin.with_role(&group, "GROUP_READ_ONLY").await?.send("DELETE", &group, json!({})).await?;
@@ -41,10 +42,8 @@ async fn events_are_kept_once_and_come_back_from_the_records() -> Result<()> {
     assert_eq!(ada.get("/activity?from=yesterday").await?.status, 400);
 
     let newest = admin.owner.get(&format!("{all}?topic=SIGN_INS")).await?.json()["events"][0].take();
-    let (stored, filter) = (
-        cluster.client()?.database("coffer_admin").collection("activity"),
-        doc! { "_id": { "$regex": text(&newest["id"]) } },
-    );
+    let stored = cluster.client()?.database("coffer_admin").collection("activity");
+    let filter = doc! { "_id": { "$regex": text(&newest["id"]) } };
     wait_for("the copy", PATIENCE, async || {
         stored.find_one(&filter, Default::default()).await.ok().flatten().ok_or(String::new())
     })
@@ -72,7 +71,8 @@ async fn events_are_kept_once_and_come_back_from_the_records() -> Result<()> {
     fs::remove_dir_all(cluster.member(1).data_dir().join("audit"))?;
     cluster.start_all()?;
     cluster.wait_serving(PATIENCE).await?;
-    let (ada, project) = (admin.anonymous.as_person(OWNER).await?, page_of(&group));
+    let ada = admin.anonymous.as_person(OWNER).await?;
+    let project = page_of(&group);
     ada.until(&format!("{project}/report"), |page| {
         page.text.contains("shortened or replaced") && page.text.contains("Invalid")
     })

@@ -26,7 +26,8 @@ async fn inventory(cluster: &Cluster, texts: &[&str]) -> Result<String> {
 #[tokio::test]
 async fn a_replica_that_members_may_not_describe_prevents_the_all_clear() -> Result<()> {
     let mut cluster = on_aws(lone_member("admin-hidden-replica")).prepare().await?;
-    let (home, url) = (cluster.aws().cmk_in(HOME), cluster.aws().emulator().url());
+    let home = cluster.aws().cmk_in(HOME);
+    let url = cluster.aws().emulator().url();
     let [seen, hidden] = [SEEN, HIDDEN].map(|region| cluster.aws().owner().replicate_key(&home, region));
     let describe = allow(&["kms:DescribeKey"], &hidden);
     cluster.aws().owner().set_user_policy("member-1", "hidden", &describe.replace("Allow", "Deny"));
@@ -74,9 +75,11 @@ async fn an_owner_and_an_auditor_see_what_is_open_locked_out_and_unverified() ->
         .start_secured()
         .await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, store) = (admin.project("Shop").await?, cluster.folder().join("store"));
+    let group = admin.project("Shop").await?;
+    let store = cluster.folder().join("store");
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
-    let (owner, own) = (admin.owner.clone(), format!("/api/coffer/v1{group}/clusters/orders"));
+    let owner = admin.owner.clone();
+    let own = format!("/api/coffer/v1{group}/clusters/orders");
     let snapshots = format!("{group}/clusters/orders/backup/snapshots");
     let newest_has = async |key: serde_json::Value| {
         let is_there =

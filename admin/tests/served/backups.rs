@@ -13,8 +13,8 @@ async fn an_owner_sets_up_backups_restores_and_frees_an_old_key() -> Result<()> 
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project("Shop").await?;
     let id = text(&admin.adopt(&group, "orders", &cluster.endpoints()).await?["id"]);
-    let (own, store) =
-        (format!("/api/coffer/v1{group}/clusters/orders/backup"), cluster.folder().join("store"));
+    let own = format!("/api/coffer/v1{group}/clusters/orders/backup");
+    let store = cluster.folder().join("store");
     let snapshots = format!("{group}/clusters/orders/backup/snapshots");
     assert_eq!(admin.owner.get(&snapshots).await?.json()["totalCount"], 0);
     assert_eq!(admin.owner.send("POST", &snapshots, json!({})).await?.outcome(), "409 CLUSTER_REFUSED");
@@ -35,8 +35,8 @@ async fn an_owner_sets_up_backups_restores_and_frees_an_old_key() -> Result<()> 
     let change = json!({ "awsKms": { "customerMasterKeyID": new } });
     admin.owner.ok("PATCH", &format!("{group}/encryptionAtRest"), change).await?;
     admin.owner.until(&snapshots, |reply| reply.json()["results"][0]["masterKeyUUID"] == new).await?;
-    let (person, page) =
-        (admin.owner.as_person(OWNER).await?, format!("{}/clusters/{id}/backups", page_of(&group)));
+    let person = admin.owner.as_person(OWNER).await?;
+    let page = format!("{}/clusters/{id}/backups", page_of(&group));
     person
         .until(&page, |reply| {
             reply.text.contains("backups need it") && reply.text.contains("Free an old key")

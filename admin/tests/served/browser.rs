@@ -17,8 +17,8 @@ async fn browse(admin: &Admin, cluster: &Cluster, part: &str, key: &str) -> Resu
 
 #[tokio::test]
 async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_outage() -> Result<()> {
-    let (mut cluster, mail) =
-        (without_key(ClusterBuilder::new("admin-browser")).start_secured().await?, Receiver::smtp().await?);
+    let mut cluster = without_key(ClusterBuilder::new("admin-browser")).start_secured().await?;
+    let mail = Receiver::smtp().await?;
     let mut admin =
         Admin::start_with(&cluster, |config| config.replace("\"2s\"", "\"5s\"") + &mail.as_smtp()).await?;
     let_members_assume_roles(&cluster);
@@ -26,8 +26,8 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
     browse(&admin, &cluster, "protect", &key).await?;
     wait_wrapped_by(&cluster, &key).await?;
     let group = format!("/groups/{}", text(&admin.owner.get("/groups/byName/Shop").await?.json()["id"]));
-    let (service, path) =
-        (admin.with_role(&group, "GROUP_OWNER").await?, format!("{group}/encryptionAtRest"));
+    let service = admin.with_role(&group, "GROUP_OWNER").await?;
+    let path = format!("{group}/encryptionAtRest");
 
     browse(&admin, &cluster, "tune", &key).await?;
     browse(&admin, &cluster, "revoke", &key).await?;

@@ -9,11 +9,12 @@ use crate::support::*;
 
 /// The program takes an unencrypted cluster to its own key, with a window on Sundays at 3.
 async fn whole_way(name: &str, program: Program, login: &str) -> Result<()> {
-    let (records, cluster) =
-        (lone_member(name).start().await?, without_key(lone_member(&format!("{name}-data"))).start().await?);
+    let records = lone_member(name).start().await?;
+    let cluster = without_key(lone_member(&format!("{name}-data"))).start().await?;
     let_members_assume_roles(&cluster);
     let mut admin = Admin::start(&records).await?;
-    let (group, key) = (admin.project("Shop").await?, cluster.aws().owner().create_key(HOME, false));
+    let group = admin.project("Shop").await?;
+    let key = cluster.aws().owner().create_key(HOME, false);
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
     let scene = json!({
         "group": group.trim_start_matches("/groups/"),
@@ -51,15 +52,14 @@ async fn mongodb_atlas_api_client() -> Result<()> {
 
 #[tokio::test]
 async fn schemathesis_finds_the_api_as_described() -> Result<()> {
-    let (cluster, double) = (lone_member("admin-schemathesis").start().await?, Double::start().await?);
+    let cluster = lone_member("admin-schemathesis").start().await?;
+    let double = Double::start().await?;
     let mut admin =
         Admin::start_with(&cluster, |config| config.replace("#aws_principal", "aws_principal")).await?;
     let group = admin.project("Shop").await?;
     admin.adopt(&group, "orders", &double.endpoints).await?;
-    let (key, service) = (
-        admin.api_key(&group, "GROUP_OWNER").await?,
-        admin.service_account(&group, "GROUP_READ_ONLY").await?,
-    );
+    let key = admin.api_key(&group, "GROUP_OWNER").await?;
+    let service = admin.service_account(&group, "GROUP_READ_ONLY").await?;
     let create = async |what: &str, body| admin.owner.ok("POST", &format!("{group}/{what}"), body).await;
     let first = async |what: &str| {
         let listed =

@@ -10,7 +10,8 @@ use crate::support::*;
 
 #[tokio::test]
 async fn an_owner_gives_access_to_data_in_plain_sight_and_never_to_keys() -> Result<()> {
-    let (cluster, mail) = (lone_member("admin-users").start_secured().await?, Receiver::smtp().await?);
+    let cluster = lone_member("admin-users").start_secured().await?;
+    let mail = Receiver::smtp().await?;
     let mut admin = Admin::start_with(&cluster, |config| config + &mail.as_smtp()).await?;
     let group = admin.project("Shop").await?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
@@ -61,10 +62,12 @@ async fn a_user_is_on_all_clusters_of_its_scopes_or_on_none() -> Result<()> {
     let first = lone_member("admin-scopes-1").plaintext().start().await?;
     let second = lone_member("admin-scopes-2").plaintext().start().await?;
     let mut admin = Admin::start(&first).await?;
-    let (group, owner) = (admin.project("Shop").await?, admin.owner.clone());
+    let group = admin.project("Shop").await?;
+    let owner = admin.owner.clone();
     admin.adopt(&group, "first", &first.endpoints()).await?;
     admin.adopt(&group, "second", &second.endpoints()).await?;
-    let (users, one) = (format!("{group}/databaseUsers"), format!("{group}/databaseUsers/admin/a%2Fb"));
+    let users = format!("{group}/databaseUsers");
+    let one = format!("{group}/databaseUsers/admin/a%2Fb");
     let user = |role| json!({ "username": "a/b", "password": PASSWORD, "roles": [{ "roleName": role, "databaseName": "admin" }], "labels": [{ "key": "k", "value": "v" }], "scopes": [] });
     first
         .client()?

@@ -9,7 +9,8 @@ use crate::support::*;
 
 #[tokio::test]
 async fn atlas_s_fields_move_a_cluster_to_azure_and_on_to_google() -> Result<()> {
-    let (azure, google) = (KeyServer::start("azure"), KeyServer::start("google"));
+    let azure = KeyServer::start("azure");
+    let google = KeyServer::start("google");
     let builder = ClusterBuilder::new("admin-services").members(1).settings(|settings| {
         log_in_to(settings, &azure);
         log_in_to(settings, &google);
@@ -19,7 +20,8 @@ async fn atlas_s_fields_move_a_cluster_to_azure_and_on_to_google() -> Result<()>
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project("Shop").await?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
-    let (path, orders) = (format!("{group}/encryptionAtRest"), format!("{group}/clusters/orders"));
+    let path = format!("{group}/encryptionAtRest");
+    let orders = format!("{group}/clusters/orders");
 
     let mut body = json!({ "awsKms": { "enabled": false }, "azureKeyVault": { "enabled": true, "keyIdentifier": azure.key } });
     let refused = admin.owner.send("PATCH", &path, &body).await?;
@@ -40,7 +42,8 @@ async fn atlas_s_fields_move_a_cluster_to_azure_and_on_to_google() -> Result<()>
     let wrong = admin.owner.send("PATCH", &orders, json!({ "encryptionAtRestProvider": "AWS" })).await?;
     assert_eq!(wrong.outcome(), "400 INVALID_ENCRYPTION_AT_REST_PROVIDER");
 
-    let (ada, page) = (admin.anonymous.as_person(OWNER).await?, format!("{}/advanced", page_of(&group)));
+    let ada = admin.anonymous.as_person(OWNER).await?;
+    let page = format!("{}/advanced", page_of(&group));
     ada.submit(&format!("{}/access", page_of(&group)), &[("action", "own")]).await?;
     ada.until(&page, |page| page.text.contains("orders: none")).await?;
     let standby = |key| [("action", "standby"), ("cluster", "orders"), ("standby", key)];

@@ -23,10 +23,8 @@ async fn authorize_role(admin: &Admin, cluster: &Cluster, group: &str) -> Result
         json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string()
     };
     let arn = cluster.aws().owner().create_role("owner", &trust(&"another".into()));
-    let (path, body) = (
-        format!("{group}/cloudProviderAccess/{}", text(&role["roleId"])),
-        json!({ "providerName": "AWS", "iamAssumedRoleArn": arn }),
-    );
+    let path = format!("{group}/cloudProviderAccess/{}", text(&role["roleId"]));
+    let body = json!({ "providerName": "AWS", "iamAssumedRoleArn": arn });
     let refused = admin.owner.send("PATCH", &path, &body).await?;
     assert_eq!(refused.outcome(), "400 CANNOT_ASSUME_ROLE", "{}", refused.text);
     assert_eq!(
@@ -44,11 +42,10 @@ async fn the_documented_call_moves_three_members_to_a_new_key_and_role() -> Resu
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project("Shop").await?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
-    let (role, key) = (
-        authorize_role(&admin, &cluster, &group).await?,
-        key_pair(&admin.api_key(&group, "GROUP_OWNER").await?),
-    );
-    let (aws, old) = (cluster.aws().owner().clone(), cluster.aws().cmk().to_string());
+    let role = authorize_role(&admin, &cluster, &group).await?;
+    let key = key_pair(&admin.api_key(&group, "GROUP_OWNER").await?);
+    let aws = cluster.aws().owner().clone();
+    let old = cluster.aws().cmk().to_string();
     let new = aws.create_key(HOME, false);
     let body = json!({ "awsKms": { "enabled": true, "roleId": role, "customerMasterKeyID": new, "region": "US_EAST_1" } });
     let patch = async || {
@@ -92,9 +89,11 @@ async fn refusals_have_the_codes_of_atlas_and_change_nothing() -> Result<()> {
         .start()
         .await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, aws) = (admin.project("Shop").await?, cluster.aws().owner());
+    let group = admin.project("Shop").await?;
+    let aws = cluster.aws().owner();
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
-    let (role, path) = (authorize_role(&admin, &cluster, &group).await?, format!("{group}/encryptionAtRest"));
+    let role = authorize_role(&admin, &cluster, &group).await?;
+    let path = format!("{group}/encryptionAtRest");
     aws.set_role_policy("owner", "all", &allow(&ACTIONS, "*"));
     let before = admin
         .owner
@@ -159,15 +158,17 @@ async fn refusals_have_the_codes_of_atlas_and_change_nothing() -> Result<()> {
 #[tokio::test]
 async fn one_cluster_can_refuse_for_all_and_one_that_lags_is_named_until_it_follows() -> Result<()> {
     let cluster = lone_member("admin-follow").start().await?;
-    let (mut admin, quick, slow) =
-        (Admin::start(&cluster).await?, Double::start().await?, Double::start().await?);
-    let (group, new) = (admin.project("Shop").await?, KEY.replace("mrk-0", "mrk-f"));
+    let mut admin = Admin::start(&cluster).await?;
+    let quick = Double::start().await?;
+    let slow = Double::start().await?;
+    let group = admin.project("Shop").await?;
+    let new = KEY.replace("mrk-0", "mrk-f");
     admin.adopt(&group, "quick", &quick.endpoints).await?;
     admin.adopt(&group, "slow", &slow.endpoints).await?;
     let twice = admin.adopt(&admin.project("Other").await?, "again", &slow.endpoints).await;
     assert!(twice.unwrap_err().to_string().contains("CLUSTER_ALREADY_ADOPTED"));
-    let (path, body) =
-        (format!("{group}/encryptionAtRest"), json!({ "awsKms": { "customerMasterKeyID": new } }));
+    let path = format!("{group}/encryptionAtRest");
+    let body = json!({ "awsKms": { "customerMasterKeyID": new } });
     let keys = || [&quick, &slow].map(|double| double.with(|script| script.access.cmk_arn.clone()));
 
     slow.with(|script| script.refuses_tests = true);
@@ -208,11 +209,14 @@ async fn one_cluster_can_refuse_for_all_and_one_that_lags_is_named_until_it_foll
 
 #[tokio::test]
 async fn without_a_cluster_nothing_is_valid_or_authorized_until_one_has_tested_it() -> Result<()> {
-    let (cluster, double) = (lone_member("admin-untested").start().await?, Double::start().await?);
+    let cluster = lone_member("admin-untested").start().await?;
+    let double = Double::start().await?;
     let mut admin =
         Admin::start_with(&cluster, |config| config.replace("#aws_principal", "aws_principal")).await?;
-    let (group, owner) = (admin.project("Shop").await?, admin.owner.clone());
-    let (roles, path) = (format!("{group}/cloudProviderAccess"), format!("{group}/encryptionAtRest"));
+    let group = admin.project("Shop").await?;
+    let owner = admin.owner.clone();
+    let roles = format!("{group}/cloudProviderAccess");
+    let path = format!("{group}/encryptionAtRest");
     let id = text(&owner.ok("POST", &roles, json!({ "providerName": "AWS" })).await?["roleId"]);
     let arn = "arn:aws:iam::111122223333:role/nobody";
     let role = owner

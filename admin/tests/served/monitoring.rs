@@ -24,7 +24,8 @@ async fn prometheus_watches_three_members_and_a_disabled_key_fires_its_rule() ->
     cluster.start_all()?;
     cluster.wait_serving(PATIENCE).await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, store) = (admin.project(PROJECT).await?, cluster.folder().join("store"));
+    let group = admin.project(PROJECT).await?;
+    let store = cluster.folder().join("store");
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
     std::fs::create_dir(&store)?;
     admin

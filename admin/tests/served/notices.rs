@@ -45,14 +45,17 @@ fn check_signatures(letter: &Letter) {
 
 #[tokio::test]
 async fn each_notice_arrives_once_and_in_order_over_an_outage_and_restarts() -> Result<()> {
-    let (cluster, double) = (lone_member("admin-notices").start().await?, Double::start().await?);
-    let (mail, hooks) = (Receiver::smtp().await?, Receiver::webhooks().await?);
+    let cluster = lone_member("admin-notices").start().await?;
+    let double = Double::start().await?;
+    let mail = Receiver::smtp().await?;
+    let hooks = Receiver::webhooks().await?;
     let configure = |config: String| {
         config.replace("\"2s\"", "\"8s\"").replace("networks = []", "networks = ['127.0.0.1/32']")
             + &mail.as_smtp()
     };
     let mut admin = Admin::start_with(&cluster, configure).await?;
-    let (group, owner) = (admin.project("Shop").await?, admin.owner.clone());
+    let group = admin.project("Shop").await?;
+    let owner = admin.owner.clone();
     admin.adopt(&group, NAME, &double.endpoints).await?;
     let webhook = json!({ "typeName": "WEBHOOK", "webhookUrl": format!("http://127.0.0.1:{}/hook", hooks.port), "webhookSecret": "shared" });
     for kind in TYPES.iter().chain(&TYPES[..1]) {
@@ -130,7 +133,8 @@ async fn each_notice_arrives_once_and_in_order_over_an_outage_and_restarts() -> 
 
 #[tokio::test]
 async fn mail_waits_for_a_relay_rule_and_a_quota_but_not_for_a_missing_mailbox() -> Result<()> {
-    let (cluster, double) = (lone_member("admin-rejections").start().await?, Double::start().await?);
+    let cluster = lone_member("admin-rejections").start().await?;
+    let double = Double::start().await?;
     let mail = Receiver::smtp().await?;
     let mut admin = Admin::start_with(&cluster, |config| config + &mail.as_smtp()).await?;
     admin.adopt(&admin.project("Shop").await?, "orders", &double.endpoints).await?;

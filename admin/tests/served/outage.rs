@@ -69,8 +69,10 @@ async fn wait_at_home_in(cluster: &Cluster, region: &str) -> Result<()> {
 async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_denial() -> Result<()> {
     let mut cluster = at_home(ClusterBuilder::new("admin-outage")).start_secured().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (project, cmk) = (adopted(&admin, &cluster).await?, cluster.aws().cmk().to_string());
-    let (group, path) = (&project.0, format!("{}/encryptionAtRest", project.0));
+    let project = adopted(&admin, &cluster).await?;
+    let cmk = cluster.aws().cmk().to_string();
+    let group = &project.0;
+    let path = format!("{}/encryptionAtRest", project.0);
     let role = admin.owner.get(&path).await?.json()["awsKms"]["roleId"].take();
     let to =
         |region| json!({ "enabled": true, "roleId": role, "customerMasterKeyID": cmk, "region": region });

@@ -10,7 +10,8 @@ use crate::support::*;
 async fn the_api_speaks_as_atlas_does() -> Result<()> {
     let cluster = lone_member("admin-protocol").start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (owner, group) = (admin.owner.clone(), admin.project("a").await?);
+    let owner = admin.owner.clone();
+    let group = admin.project("a").await?;
     admin.project("b").await?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
 
@@ -81,9 +82,11 @@ async fn the_api_speaks_as_atlas_does() -> Result<()> {
 #[tokio::test]
 async fn what_people_type_stays_text_on_every_page_and_in_csv() -> Result<()> {
     let name = r#"=1+1 <script>"'/x"#;
-    let (cluster, double) = (lone_member("admin-text").start().await?, Double::start().await?);
+    let cluster = lone_member("admin-text").start().await?;
+    let double = Double::start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, person) = (admin.project(name).await?, admin.anonymous.as_person(OWNER).await?);
+    let group = admin.project(name).await?;
+    let person = admin.anonymous.as_person(OWNER).await?;
     double.with(|script| script.alerts.push(("<script>", "\"><script>")));
     admin.adopt(&group, name, &double.endpoints).await?;
     let encoded = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
@@ -98,7 +101,8 @@ async fn what_people_type_stays_text_on_every_page_and_in_csv() -> Result<()> {
         })
         .await?;
 
-    let (mut paths, mut pages) = (vec!["/".to_owned()], Vec::new());
+    let mut paths = vec!["/".to_owned()];
+    let mut pages = Vec::new();
     while let Some(path) = paths.get(pages.len()) {
         let page = person.get(path).await?;
         assert!(

@@ -16,7 +16,8 @@ async fn the_records_return_from_a_backup_and_revoked_access_does_not() -> Resul
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project("Shop").await?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
-    let (key, roles) = (admin.api_key(&group, "GROUP_OWNER").await?, format!("{group}/cloudProviderAccess"));
+    let key = admin.api_key(&group, "GROUP_OWNER").await?;
+    let roles = format!("{group}/cloudProviderAccess");
     let before = admin.owner.get(&roles).await?.json();
 
     let store = cluster.folder().join("store").display().to_string();

@@ -28,7 +28,8 @@ async fn after_a_failover_it_has_its_reason_and_names_the_replica_that_still_ope
     let mut admin = Admin::start_with(&cluster, |config| config + &mail.as_smtp()).await?;
     let group = admin.project("Shop").await?;
     let id = text(&admin.adopt(&group, "orders", &cluster.endpoints()).await?["id"]);
-    let (home, replica) = (cluster.aws().cmk_in(HOME), cluster.aws().cmk_in(FALLBACK));
+    let home = cluster.aws().cmk_in(HOME);
+    let replica = cluster.aws().cmk_in(FALLBACK);
 
     cluster.aws().region(HOME).set(ServiceFault::Refused).await?;
     cluster.wait_keys("a failover", PATIENCE, |key| key.failed_over).await?;
@@ -74,7 +75,8 @@ async fn after_a_failover_it_has_its_reason_and_names_the_replica_that_still_ope
 
 #[tokio::test]
 async fn a_critical_alert_is_the_worst_state_and_keys_that_nobody_reported_are_unknown() -> Result<()> {
-    let (cluster, double) = (lone_member("admin-worst").start().await?, Double::start().await?);
+    let cluster = lone_member("admin-worst").start().await?;
+    let double = Double::start().await?;
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project("Shop").await?;
     let id = text(&admin.adopt(&group, "orders", &double.endpoints).await?["id"]);

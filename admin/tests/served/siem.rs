@@ -33,8 +33,8 @@ struct Https {
 
 impl Https {
     async fn start(certs: &Path) -> Result<Arc<Self>> {
-        let (listener, tls) =
-            (TcpListener::bind("127.0.0.1:0").await?, WebsiteTls::load(&certs.join("website.pem"))?);
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let tls = WebsiteTls::load(&certs.join("website.pem"))?;
         let port = listener.local_addr()?.port();
         let receiver = Arc::new(Self { port, status: AtomicU16::new(200), lines: Mutex::default() });
         let served = receiver.clone();
@@ -53,7 +53,8 @@ impl Https {
         request: http::Request<Incoming>,
     ) -> Result<http::Response<String>, Infallible> {
         assert_eq!(request.headers()["authorization"], TOKEN);
-        let (body, status) = (request.collect().await, self.status.load(Ordering::Relaxed));
+        let body = request.collect().await;
+        let status = self.status.load(Ordering::Relaxed);
         if let (Ok(body), 200) = (body, status) {
             self.lines.lock().push_str(&String::from_utf8_lossy(&body.to_bytes()));
         }
@@ -109,7 +110,8 @@ fn check(lines: &str, words: &str, cluster: &Cluster) -> Result<(), String> {
 async fn the_events_of_three_members_and_the_console_arrive_in_order_after_outages_and_a_kill() -> Result<()>
 {
     let cluster = ClusterBuilder::new("admin-siem").start().await?;
-    let (certs, port) = (cluster.folder().join("siem"), reserve_ports(1)?[0]);
+    let certs = cluster.folder().join("siem");
+    let port = reserve_ports(1)?[0];
     let authority = Authority::create(&certs, "siem")?;
     authority.issue(&Holder::Website(vec!["localhost".to_owned()]), None)?;
     authority.issue(&Holder::Client("console".to_owned()), None)?;

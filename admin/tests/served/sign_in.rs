@@ -16,7 +16,8 @@ async fn people_sign_in_by_a_provider_and_with_codes_that_work_once_also_in_an_o
     let options = format!("[oidc]\nname = 'Example ID'\nissuer = '{issuer}'\nclient_id = 'coffer'\n")
         + "client_secret_file = 'password'\nca_file = 'website-ca/ca.pem'";
     let mut admin = Admin::start_with(&cluster, |config| config + &options).await?;
-    let (project, codes) = (page_of(&admin.project("Shop").await?), admin.directory.join("codes"));
+    let project = page_of(&admin.project("Shop").await?);
+    let codes = admin.directory.join("codes");
     let scene = json!({ "issuer": issuer, "secret": PASSWORD, "certificate": admin.directory.join("website.pem"), "codes": codes });
     admin.run(Program::Node("sign_in.js"), &cluster, scene).await?;
     let codes = fs::read_to_string(codes)?;

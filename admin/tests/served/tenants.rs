@@ -16,11 +16,15 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     let builder = lone_member("admin-tenants");
     let cluster = builder.start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, owner, kms) = (admin.project("Shop").await?, admin.owner.clone(), cluster.kms().admin());
+    let group = admin.project("Shop").await?;
+    let owner = admin.owner.clone();
+    let kms = cluster.kms().admin();
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
     let all = format!("/api/coffer/v1{group}/clusters/orders/tenants");
-    let (one, region) = (format!("{all}/acme"), Region::parse("ap-south-1")?);
-    let (first, second) = (kms.create(&region, false)?, kms.create(&region, false)?);
+    let one = format!("{all}/acme");
+    let region = Region::parse("ap-south-1")?;
+    let first = kms.create(&region, false)?;
+    let second = kms.create(&region, false)?;
     assert_eq!(owner.get(&one).await?.outcome(), "404 TENANT_NOT_FOUND");
 
     owner
@@ -49,7 +53,9 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
         let url = text(&owner.ok("POST", &format!("{all}/{name}/link"), json!({})).await?["url"]);
         anyhow::Ok(url.replace(&owner.origin(), ""))
     };
-    let (former, link, stranger) = (link_of("acme").await?, link_of("acme").await?, admin.anonymous.clone());
+    let former = link_of("acme").await?;
+    let link = link_of("acme").await?;
+    let stranger = admin.anonymous.clone();
     for wrong in
         [former, link.replace(".acme.", ".acme-eu."), link.replace(".acme.", ".nobody."), "/tenant".into()]
     {

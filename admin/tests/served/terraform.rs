@@ -9,7 +9,8 @@ use crate::support::*;
 async fn a_project_and_a_schedule_read_back_as_they_were_written() -> Result<()> {
     let cluster = lone_member("admin-terraform").start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (owner, tags) = (admin.owner.clone(), json!([{ "key": "team", "value": "shop" }]));
+    let owner = admin.owner.clone();
+    let tags = json!([{ "key": "team", "value": "shop" }]);
     let group = format!(
         "/groups/{}",
         text(&owner.ok("POST", "/groups", json!({ "name": "Shop", "tags": tags })).await?["id"])
@@ -34,8 +35,8 @@ async fn a_project_and_a_schedule_read_back_as_they_were_written() -> Result<()>
     let page =
         owner.as_person(OWNER).await?.get(&format!("{}/clusters/{id}/queries", page_of(&group))).await?;
     assert!(page.text.contains("Queries are hidden"));
-    let (schedule, store) =
-        (format!("{group}/clusters/orders/backup/schedule"), cluster.folder().join("store"));
+    let schedule = format!("{group}/clusters/orders/backup/schedule");
+    let store = cluster.folder().join("store");
     std::fs::create_dir(&store)?;
     owner
         .ok(

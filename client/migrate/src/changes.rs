@@ -86,7 +86,8 @@ impl<'a> Changes<'a> {
             .next()
             .await?
             .ok_or_else(|| Error::Unavailable("a change stream has ended".into()))?;
-        let (events, mut changes) = (batch.documents()?, Vec::new());
+        let events = batch.documents()?;
+        let mut changes = Vec::new();
         for event in &events {
             read(event, &mut changes)?;
         }
@@ -132,7 +133,8 @@ fn may_change(field: &str) -> Document {
 }
 
 fn read(event: &RawDocument, changes: &mut Vec<Change>) -> Result<(), Error> {
-    let (time, kind) = (event.get_timestamp("clusterTime")?.into(), event.get_str("operationType")?);
+    let time = event.get_timestamp("clusterTime")?.into();
+    let kind = event.get_str("operationType")?;
     let operation = match kind {
         "insert" => Operation::Insert,
         "delete" => Operation::Delete,

@@ -76,7 +76,8 @@ impl<'m> Collections<'m> {
     }
 
     pub async fn reconcile(&mut self, databases: &BTreeSet<String>) -> Result<(), Error> {
-        let (source, phase) = (&self.migration.source, self.migration.target.progress.status.borrow().phase);
+        let source = &self.migration.source;
+        let phase = self.migration.target.progress.status.borrow().phase;
         // Before the catalog, so that whatever outdates it has a later event.
         let now = source.now().await?;
         let catalog = source.catalog(databases, &self.migration.selection).await?;
@@ -127,7 +128,8 @@ impl<'m> Collections<'m> {
     }
 
     async fn copy_missing(&mut self, catalog: &Catalog, now: Time) -> Result<(), Error> {
-        let (migration, mut missing) = (self.migration, Vec::new());
+        let migration = self.migration;
+        let mut missing = Vec::new();
         for (name, definition) in catalog {
             if let Some(copy) = self.to_copy(name, definition, now).await? {
                 missing.push((copy, definition, migration.source.size(name, definition).await?));

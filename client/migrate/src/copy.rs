@@ -85,7 +85,8 @@ impl Migration {
         resumable: Option<&Copy>,
     ) -> Result<(), Error> {
         let mut batches = self.source.cursor(&name.database, find, batch_size).await?;
-        let (mut next, mut reached) = (batches.next().await?, None);
+        let mut next = batches.next().await?;
+        let mut reached = None;
         // Up to two batches can have arrived after the saved one.
         let mut may_overlap = resumable.is_some_and(|copy| copy.last.is_some() || copy.copied > 0);
         // A resumed copy reads the saved document again. Counting too few is safe: the next attempt then starts earlier.
@@ -117,7 +118,9 @@ impl Migration {
     async fn missing_of(&self, name: &Namespace, batch: &Batch) -> Result<Option<RawArrayBuf>, Error> {
         let documents = batch.documents()?;
         let keys = documents.iter().map(|document| Key::of(document)).collect::<Result<Vec<_>, _>>()?;
-        let (now, mut rest, mut present) = (self.target.now().await?, &keys[..], BTreeSet::new());
+        let now = self.target.now().await?;
+        let mut rest = &keys[..];
+        let mut present = BTreeSet::new();
         while !rest.is_empty() {
             present.extend(self.target.fetch(name, &mut rest, now).await?.1.into_keys());
         }

@@ -71,8 +71,9 @@ impl Server {
             let (taken, rest) = keys.split_at(count);
             let ids: Vec<_> = taken.iter().map(Key::id).collect();
             let find = doc! { "find": &name.collection, "filter": { "_id": { "$in": ids } }, "batchSize": count as i64 + 1, "readConcern": time.read_concern() };
-            let (mut batches, mut found, mut bytes) =
-                (self.cursor(&name.database, find, MAX_KEYS as u32).await?, Found::new(), 0);
+            let mut batches = self.cursor(&name.database, find, MAX_KEYS as u32).await?;
+            let mut found = Found::new();
+            let mut bytes = 0;
             while let Some(batch) = batches.next().await? {
                 for document in batch.documents()? {
                     bytes += document.as_bytes().len();
@@ -140,8 +141,8 @@ impl Migration {
         name: &Namespace,
         documents: &bson::RawArray,
     ) -> Result<Vec<Key>, Error> {
-        let (mut refused, mut duplicates) =
-            (BTreeMap::from_iter(self.target.write(name, Write::Insert, documents).await?), Vec::new());
+        let mut refused = BTreeMap::from_iter(self.target.write(name, Write::Insert, documents).await?);
+        let mut duplicates = Vec::new();
         for (place, document) in
             documents.into_iter().enumerate().take(refused.keys().next_back().map_or(0, |last| last + 1))
         {

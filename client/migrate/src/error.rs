@@ -156,7 +156,8 @@ pub(crate) fn unless<T>(codes: &[ErrorCode], result: Result<T, Error>) -> Result
 impl Progress {
     /// Begins `work` again after each failure that can pass.
     pub async fn retry<T>(&self, mut work: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
-        let (mut failing_since, mut last) = (Instant::now(), String::new());
+        let mut failing_since = Instant::now();
+        let mut last = String::new();
         loop {
             let begun = Instant::now();
             let error = match work().await {

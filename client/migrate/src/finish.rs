@@ -40,7 +40,8 @@ impl Migration {
                 .retry(async || {
                     self.target.state().await?;
                     self.require_rights().await?;
-                    let (since, stopped) = (self.source.now().await?, Instant::now());
+                    let since = self.source.now().await?;
+                    let stopped = Instant::now();
                     tokio::time::sleep(QUIET).await;
                     self.require_rest(since, stopped).await.map(|()| (since, stopped))
                 })
@@ -67,14 +68,16 @@ impl Migration {
         if !options.earlier_run_ended {
             self.target.require_sole_writer().await?;
         }
-        let (mut follower, mut behind) = (Follower::start(self, position, PARALLEL).await?, None);
+        let mut follower = Follower::start(self, position, PARALLEL).await?;
+        let mut behind = None;
         self.target.save("is_copied", true).await?;
         for round in 0..ROUNDS {
             self.report(|status| status.phase = Phase::Following);
             follower.catch_up().await?;
             follower.poll().await?;
             self.await_search_indexes(&follower.collections.defined).await?;
-            let (state, reached) = (self.target.state().await?, position.get());
+            let state = self.target.state().await?;
+            let reached = position.get();
             let earlier = state.verified.filter(|_| round > 0 || !options.compares_all);
             let whole = match earlier {
                 Some(_) => self.census(&follower.collections.defined, reached).await?,

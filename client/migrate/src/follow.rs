@@ -46,7 +46,8 @@ impl Migration {
     pub fn run<'a>(&'a self, options: &'a RunOptions) -> Pending<'a, Infallible> {
         Box::pin(async move {
             self.retry(async || self.begin(options.replaces).await).await?;
-            let (mut has_run, mut has_options) = (false, false);
+            let mut has_run = false;
+            let mut has_options = false;
             while let Some(claim) = self.retry(async || self.target.await_turn(has_run).await).await? {
                 let work = async |position: &Cell<Time>| {
                     if !has_options {
@@ -231,7 +232,8 @@ impl<'m> Follower<'m> {
 
     /// Applies what has happened until now.
     pub async fn catch_up(&mut self) -> Result<(), Error> {
-        let (source, now) = (&self.migration.source, self.migration.source.now().await?);
+        let source = &self.migration.source;
+        let now = self.migration.source.now().await?;
         let mut applied = unless(&[ErrorCode::ChangeStreamHistoryLost], self.apply_all(now).await)?;
         if applied.is_none() && source.is_coffer {
             applied = unless(&[ErrorCode::ChangeStreamHistoryLost], self.pass_dropped_database().await)?;
@@ -267,7 +269,8 @@ impl<'m> Follower<'m> {
     /// Coffer destroys the events of a database with it, which ends a stream over all. Those of the others are still there.
     async fn pass_dropped_database(&mut self) -> Result<(), Error> {
         let Migration { source, selection, .. } = self.migration;
-        let (now, mut starts) = (source.now().await?, BTreeMap::new());
+        let now = source.now().await?;
+        let mut starts = BTreeMap::new();
         self.collections.reconcile_all().await?;
         for copy in self.collections.copies.values().filter(|copy| copy.uuid.is_some()) {
             let start = starts.entry(copy.name.database.clone()).or_insert(copy.since);
@@ -297,8 +300,9 @@ impl<'m> Follower<'m> {
 
     async fn apply(&mut self, changes: Vec<Change>, now: Time) -> Result<(), Error> {
         self.apply_to_catalog(&changes).await?;
-        let (migration, count, time) =
-            (self.migration, changes.len() as u64, changes.last().map_or(now, |last| last.time.max(now)));
+        let migration = self.migration;
+        let count = changes.len() as u64;
+        let time = changes.last().map_or(now, |last| last.time.max(now));
         let earlier = std::mem::take(&mut self.deferred).into_iter().flat_map(|(name, keys)| {
             keys.into_iter().map(move |(key, time)| (name.clone(), key, time, Operation::Update))
         });

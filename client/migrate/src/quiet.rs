@@ -71,7 +71,8 @@ impl Migration {
     /// Refuses if the source has been written after `since`, or a write that is open now doesn't end soon.
     /// One that this login can't see is taken to have begun before `stopped`.
     pub(crate) async fn require_rest(&self, since: Time, stopped: Instant) -> Result<(), Error> {
-        let (begun, mut open) = (Instant::now(), None::<BTreeSet<String>>);
+        let begun = Instant::now();
+        let mut open = None::<BTreeSet<String>>;
         loop {
             let Some(now_open) = self.source.open_writes(&self.selection).await? else {
                 self.require_quiet(since).await?;

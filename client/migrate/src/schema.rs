@@ -40,7 +40,9 @@ impl Target {
         for change in changes {
             self.modify(name, change).await?;
         }
-        let (mut plain, mut unique, mut is_complete) = (Vec::new(), Vec::new(), true);
+        let mut plain = Vec::new();
+        let mut unique = Vec::new();
+        let mut is_complete = true;
         let mut built = present.indexes;
         for (index, _) in built.extract_if(.., |index, present| {
             !wanted.indexes.get(index).is_some_and(|wanted| can_become(present, wanted))

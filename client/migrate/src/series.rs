@@ -64,7 +64,8 @@ async fn digests(
     name: &Namespace,
     definition: &Definition,
 ) -> Result<BTreeMap<i64, Digest>, Error> {
-    let (field, mut hours) = (option(definition, "timeField"), BTreeMap::<i64, Digest>::new());
+    let field = option(definition, "timeField");
+    let mut hours = BTreeMap::<i64, Digest>::new();
     let meta_field = option(definition, "metaField");
     let mut batches = server.cursor(&name.database, doc! { "find": &name.collection }, BATCH).await?;
     while let Some(batch) = batches.next().await? {
@@ -92,7 +93,9 @@ struct Digest {
 
 impl Digest {
     fn add(&mut self, document: &RawDocument, meta_field: Option<&str>) -> Result<(), Error> {
-        let (mut rest, mut fields, mut id) = (&document.as_bytes()[4..], Vec::new(), None);
+        let mut rest = &document.as_bytes()[4..];
+        let mut fields = Vec::new();
+        let mut id = None;
         let mut hasher = DefaultHasher::new();
         for element in document.iter_elements() {
             let element = element?;

@@ -151,8 +151,8 @@ impl Server {
                 lacks_search: Cell::new(false),
             };
             let ask = async |command: &str| server.run("admin", doc! { command: 1 }).await;
-            let (begun, greet) =
-                (Instant::now(), async || Ok::<_, Error>((ask("hello").await?, ask("buildInfo").await?)));
+            let begun = Instant::now();
+            let greet = async || Ok::<_, Error>((ask("hello").await?, ask("buildInfo").await?));
             let (hello, build) = loop {
                 match greet().await {
                     Err(error)
@@ -218,7 +218,8 @@ impl Server {
 
     /// All documents of a small cursor.
     pub(crate) async fn list(&self, database: &str, command: Document) -> Result<Vec<Document>, Error> {
-        let (mut batches, mut all) = (self.cursor(database, command, 1000).await?, Vec::new());
+        let mut batches = self.cursor(database, command, 1000).await?;
+        let mut all = Vec::new();
         while let Some(batch) = batches.next().await? {
             for document in batch.documents()? {
                 all.push(document.try_into()?);
@@ -233,7 +234,8 @@ impl Server {
         command: RawDocumentBuf,
         session: Option<&mut ClientSession>,
     ) -> Result<Document, Error> {
-        let (place, database) = (self.place_of(database, &command), self.client.database(database));
+        let place = self.place_of(database, &command);
+        let database = self.client.database(database);
         let reply = match session {
             Some(session) => database.run_raw_command(command).session(session).await,
             None => database.run_raw_command(command).await,

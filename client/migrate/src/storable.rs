@@ -36,7 +36,8 @@ impl Server {
         indexes.extend(definition.indexes.values().filter_map(|index| IndexSpec::parse(index).ok()));
         let find = doc! { "find": &name.collection, "batchSize": size.batch() };
         let mut batches = self.cursor(&name.database, find, size.batch()).await?;
-        let (mut obstacles, mut number) = (Obstacles::default(), 0_u64);
+        let mut obstacles = Obstacles::default();
+        let mut number = 0_u64;
         while let Some(batch) = batches.next().await? {
             for document in batch.documents()? {
                 number += 1;

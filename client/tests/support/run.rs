@@ -23,7 +23,8 @@ pub async fn run(member: &FakeMember, arguments: &[&str]) -> Output {
 }
 
 pub async fn run_reading(member: &FakeMember, arguments: &[&str], input: &str) -> Output {
-    let (address, input) = (member.address.clone(), input.to_owned());
+    let address = member.address.clone();
+    let input = input.to_owned();
     let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
     tokio::task::spawn_blocking(move || {
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();

@@ -97,7 +97,8 @@ impl Column {
 impl Cell {
     /// A result of system `left` divided by that of system `right`, per round.
     pub fn ratio(&self, left: usize, right: usize, number: impl Fn(&Round) -> f64) -> Option<Spread> {
-        let (left, right) = (self.columns.get(left)?, self.columns.get(right)?);
+        let left = self.columns.get(left)?;
+        let right = self.columns.get(right)?;
         Spread::of(left.rounds.iter().zip(&right.rounds).map(|(left, right)| number(left) / number(right)))
     }
 }

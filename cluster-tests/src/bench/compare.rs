@@ -111,7 +111,8 @@ pub async fn load(
     let next = Arc::new(Keys::new(0, super::keys::Choice::Uniform)?);
     let mut loaders = Vec::new();
     for (index, target) in targets.iter().cycle().take(LOADERS).enumerate() {
-        let (target, next) = (Arc::clone(target), Arc::clone(&next));
+        let target = Arc::clone(target);
+        let next = Arc::clone(&next);
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ (index as u64) << 32);
         loaders.push(tokio::spawn(async move {
             loop {

@@ -59,9 +59,12 @@ pub async fn run() -> anyhow::Result<Vec<Cell>> {
 }
 
 async fn measure(coffer: &Coffer, tls: ClientTls, elsewhere: &Handle) -> anyhow::Result<Vec<Cell>> {
-    let (guesser, mut cells) = (Guesser { address: coffer.leader_address().await?, tls }, Vec::new());
+    let guesser = Guesser { address: coffer.leader_address().await?, tls };
+    let mut cells = Vec::new();
     for workload in [Workload::Read(Freshness::Linearizable), Workload::Insert] {
-        let (clients, value_size, length) = (1, 1024, Duration::from_secs(2));
+        let clients = 1;
+        let value_size = 1024;
+        let length = Duration::from_secs(2);
         let targets = coffer.targets(clients, &workload.to_string()).await?;
         compare::load(&targets, RECORDS, value_size, 1).await?;
         let keys = Arc::new(Keys::new(RECORDS, workload.choice())?);
@@ -107,7 +110,8 @@ struct Guesser {
 impl Guesser {
     /// Returns only if a guess ends unexpectedly.
     async fn flood(self, protocol: Protocol) -> anyhow::Result<()> {
-        let (mut ticks, mut guesses) = (tokio::time::interval(INTERVAL), JoinSet::new());
+        let mut ticks = tokio::time::interval(INTERVAL);
+        let mut guesses = JoinSet::new();
         loop {
             ensure!(ticks.tick().await.elapsed() < 100 * INTERVAL, "the guesser can't keep its rate");
             let name = uuid::Uuid::new_v4().to_string();

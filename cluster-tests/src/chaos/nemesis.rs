@@ -61,8 +61,11 @@ impl<'a> Nemesis<'a> {
         start: Instant,
         watcher: &'a Watcher,
     ) -> Self {
-        let (active, spans, recoveries) = (Vec::new(), Vec::new(), Vec::new());
-        let (violations, installed) = (Vec::new(), BTreeSet::new());
+        let active = Vec::new();
+        let spans = Vec::new();
+        let recoveries = Vec::new();
+        let violations = Vec::new();
+        let installed = BTreeSet::new();
         Self {
             field,
             faults,

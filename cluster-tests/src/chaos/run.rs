@@ -87,7 +87,8 @@ pub async fn run_with(
     let unread = unread.into_iter().flatten().collect();
     let marker = markers.stop();
     let length = start.elapsed();
-    let (leaderships, forward) = (watcher.leaderships(), watcher.forward());
+    let leaderships = watcher.leaderships();
+    let forward = watcher.forward();
     drop(watcher);
     let evidence =
         Evidence { options, workloads, histories, faults, unread, leaderships, forward, length, marker };

@@ -70,7 +70,8 @@ fn sort_in<'a>(
     source: usize,
 ) -> Result<(), String> {
     let malformed = || {
-        let (at, value) = (operation.invoked(), Show(operation.argument()));
+        let at = operation.invoked();
+        let value = Show(operation.argument());
         format!("event {at} is not an append to or read of a list: {} {value}", operation.function())
     };
     // The arguments contain the appended elements, the results those that were read.
@@ -196,7 +197,8 @@ impl<'a> List<'a> {
         }
         let mut told = std::collections::HashSet::new();
         for (source, elements) in &self.reads {
-            let (invoked, returned) = (operations[*source].invoked(), operations[*source].returned());
+            let invoked = operations[*source].invoked();
+            let returned = operations[*source].returned();
             let earlier = greatest.partition_point(|(time, ..)| *time < invoked);
             if let Some((_, length, who, element)) = earlier.checked_sub(1).map(|at| greatest[at])
                 && length > elements.len()
@@ -372,7 +374,8 @@ mod tests {
     fn random_lists_hold_and_a_changed_read_does_not() {
         let mut rng = seeded();
         for _ in 0..50 {
-            let (mut script, mut list) = (Script::default(), Vec::new());
+            let mut script = Script::default();
+            let mut list = Vec::new();
             for element in 0..200 {
                 let process = element as u64;
                 match rng.random_range(0..10) {

@@ -46,11 +46,13 @@ impl Checker for CausalCounts {
         let mut collections: BTreeMap<i64, Collection<'_>> = BTreeMap::new();
         for operation in &operations {
             if sort_in(&mut collections, operation).is_none() {
-                let (at, value) = (operation.invoked(), Show(operation.argument()));
+                let at = operation.invoked();
+                let value = Show(operation.argument());
                 return Verdict::Undecided(format!("event {at} is not an operation on counts: {value}"));
             }
         }
-        let (mut violations, mut looked_at) = (strays(&operations), 0);
+        let mut violations = strays(&operations);
+        let mut looked_at = 0;
         for (key, collection) in &mut collections {
             collection.judge(*key, &mut violations);
             looked_at += collection.reads.len() as u64;
@@ -61,8 +63,8 @@ impl Checker for CausalCounts {
 
 fn sort_in<'a>(collections: &mut BTreeMap<i64, Collection<'a>>, operation: &'a Operation<'a>) -> Option<()> {
     let numbers = |value: &Value| value.as_list()?.iter().map(Value::as_int).collect::<Option<Vec<_>>>();
-    let (argument, result) =
-        (numbers(operation.argument())?, operation.result().map_or(Some(Vec::new()), numbers)?);
+    let argument = numbers(operation.argument())?;
+    let result = operation.result().map_or(Some(Vec::new()), numbers)?;
     let collection = collections.entry(*argument.first()?).or_default();
     match (operation.function(), &argument[1..], &result[..]) {
         ("drop", [], _) => collection.dropped = collection.dropped.or(Some(operation.invoked())),
@@ -91,7 +93,9 @@ impl Collection<'_> {
         // At one index, the greatest count comes first.
         self.reads.sort_by_key(|(index, count, _)| (*index, -*count));
         self.inserts.sort_unstable();
-        let (mut inserts, mut acknowledged, mut before) = (self.inserts.iter().peekable(), 0, None);
+        let mut inserts = self.inserts.iter().peekable();
+        let mut acknowledged = 0;
+        let mut before = None;
         for (index, count, read) in self.reads.iter().copied() {
             while let Some((_, documents)) = inserts.next_if(|(written, _)| *written <= index) {
                 acknowledged += documents;

@@ -29,7 +29,9 @@ impl Checker for ChangedOnce {
 
     fn check(&self, history: &History) -> Verdict {
         let operations = Operation::all(history);
-        let (mut writes, mut violations, mut looked_at) = (HashMap::new(), Vec::new(), 0);
+        let mut writes = HashMap::new();
+        let mut violations = Vec::new();
+        let mut looked_at = 0;
         for operation in &operations {
             match (operation.function(), operation.argument().as_list()) {
                 ("move", _) => {}

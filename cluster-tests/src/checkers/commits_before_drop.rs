@@ -33,7 +33,9 @@ impl Checker for CommitsBeforeDrop {
 
     fn check(&self, history: &History) -> Verdict {
         let operations = Operation::all(history);
-        let (mut rounds, mut violations, mut looked_at) = (HashMap::<i64, Round<'_>>::new(), Vec::new(), 0);
+        let mut rounds = HashMap::<i64, Round<'_>>::new();
+        let mut violations = Vec::new();
+        let mut looked_at = 0;
         for operation in &operations {
             match (operation.function(), operation.result()) {
                 ("commit", _) => {

@@ -33,7 +33,8 @@ impl Checker for ExactlyOnce {
     fn check(&self, history: &History) -> Verdict {
         let operations = Operation::all(history);
         let mut counters: BTreeMap<&Value, List<'_>> = BTreeMap::new();
-        let (mut violations, mut looked_at) = (strays(&operations), 0);
+        let mut violations = strays(&operations);
+        let mut looked_at = 0;
         for (source, operation) in operations.iter().enumerate() {
             let at = operation.invoked();
             let malformed = || {
@@ -63,7 +64,8 @@ impl Checker for ExactlyOnce {
                         _ => return malformed(),
                     };
                     if usize::try_from(*total) != Ok(tokens.len()) && room(&violations) {
-                        let (key, noted) = (Show(key), tokens.len());
+                        let key = Show(key);
+                        let noted = tokens.len();
                         let what =
                             format!("key {key}: {noted} increments are recorded, but {total} were counted");
                         violations.push(Violation::at(what, operation.events()));

@@ -52,7 +52,8 @@ impl Finding {
             Ok(looked_at) => Verdict::Holds { looked_at },
             Err(error) => Verdict::Violated(vec![Violation::new(format!("{error:#}"))]),
         };
-        let (name, source) = (invariant.name.to_owned(), invariant.source.to_owned());
+        let name = invariant.name.to_owned();
+        let source = invariant.source.to_owned();
         Self { subject: "cluster".to_owned(), name, source, verdict, times: Vec::new(), note: None }
     }
 }

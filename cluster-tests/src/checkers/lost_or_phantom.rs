@@ -67,7 +67,8 @@ struct Set<'a> {
 
 fn sort_in<'a>(sets: &mut BTreeMap<&'a Value, Set<'a>>, operation: &'a Operation<'a>) -> Result<(), String> {
     let malformed = || {
-        let (at, value) = (operation.invoked(), Show(operation.argument()));
+        let at = operation.invoked();
+        let value = Show(operation.argument());
         format!("event {at} is not an operation on a set: {} {value}", operation.function())
     };
     let Some([key, element]) = operation.argument().as_list() else { return Err(malformed()) };

@@ -39,7 +39,8 @@ impl Checker for MonotonicSession {
                 return Verdict::Undecided(why);
             }
         }
-        let (mut violations, mut looked_at) = (strays(&operations), 0);
+        let mut violations = strays(&operations);
+        let mut looked_at = 0;
         for (key, versions) in &mut keys {
             looked_at += (versions.calls.len() + versions.reads.len()) as u64;
             versions.judge(key, &mut violations);
@@ -88,7 +89,8 @@ fn sort_in<'a>(
     operation: &'a Operation<'a>,
 ) -> Result<(), String> {
     let malformed = || {
-        let (at, value) = (operation.invoked(), Show(operation.argument()));
+        let at = operation.invoked();
+        let value = Show(operation.argument());
         format!("event {at} is not an operation of a session: {} {value}", operation.function())
     };
     let key = operation.argument().as_list().and_then(<[Value]>::first).ok_or_else(malformed)?;

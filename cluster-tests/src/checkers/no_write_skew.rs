@@ -63,7 +63,8 @@ impl Checker for NoWriteSkew {
 impl Round<'_> {
     fn violation(&self) -> Option<Violation> {
         let Self { acknowledged, possible, .. } = *self;
-        let (matches, case) = (self.matches.unwrap_or(acknowledged), Show(self.operations[0].argument()));
+        let matches = self.matches.unwrap_or(acknowledged);
+        let case = Show(self.operations[0].argument());
         let what = if acknowledged.max(matches) > 1 {
             format!("write skew in round {case}: both transactions found no match, and inserted one")
         } else if !(acknowledged..=possible).contains(&matches) {

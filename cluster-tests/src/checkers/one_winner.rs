@@ -50,7 +50,8 @@ impl Checker for OneWinner {
                 _ => return malformed(),
             }
         }
-        let (mut violations, mut looked_at) = (strays(&operations), 0);
+        let mut violations = strays(&operations);
+        let mut looked_at = 0;
         for (id, race) in &races {
             looked_at += (race.inserts.len() + race.reads.len()) as u64;
             race.judge(id, &mut violations);

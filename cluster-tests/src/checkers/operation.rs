@@ -81,7 +81,8 @@ impl<'a> Operation<'a> {
 /// Answers for another key than requested, if operations are `[key …]` or `[[:word key …]]`.
 pub(super) fn strays(operations: &[Operation<'_>]) -> Vec<Violation> {
     let stray = |operation: &Operation<'_>| {
-        let (asked, answered) = (key(operation.argument())?, key(operation.result()?)?);
+        let asked = key(operation.argument())?;
+        let answered = key(operation.result()?)?;
         (asked != answered).then(|| {
             let what = format!("key {} was requested, but {} was returned", Show(asked), Show(answered));
             Violation::at(what, operation.events())

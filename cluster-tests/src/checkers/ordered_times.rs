@@ -45,7 +45,9 @@ impl Checker for OrderedTimes {
 
     fn check(&self, history: &History) -> Verdict {
         let operations = Operation::all(history);
-        let (mut writes, mut violations, mut looked_at) = (BTreeMap::new(), Vec::new(), 0);
+        let mut writes = BTreeMap::new();
+        let mut violations = Vec::new();
+        let mut looked_at = 0;
         for operation in operations.iter().filter(|operation| operation.function() != "watch") {
             let Some([change, time, epoch]) = operation.argument().as_ints() else {
                 return operation.malformed();

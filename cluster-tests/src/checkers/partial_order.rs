@@ -27,7 +27,8 @@ impl<O: Interval> PartialOrder<O> {
             operations.into_iter().partition(|operation| operation.returned() == u64::MAX);
         required.sort_by_key(O::invoked);
         optional.sort_by_key(O::invoked);
-        let (required_done, optional_done) = (vec![false; required.len()], vec![false; optional.len()]);
+        let required_done = vec![false; required.len()];
+        let optional_done = vec![false; optional.len()];
         Self { required, optional, required_done, optional_done, base: 0, done: 0 }
     }
 
@@ -55,7 +56,8 @@ impl<O: Interval> PartialOrder<O> {
     /// The required operations that could be next: those that no other remaining one precedes. Also returns the first
     /// completion among the rest.
     pub(super) fn window(&self) -> (Vec<usize>, u64) {
-        let (mut places, mut first_return) = (Vec::new(), u64::MAX);
+        let mut places = Vec::new();
+        let mut first_return = u64::MAX;
         for (place, operation) in self.required_left() {
             if operation.invoked() > first_return {
                 break;

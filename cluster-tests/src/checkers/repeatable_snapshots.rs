@@ -27,8 +27,11 @@ impl Checker for RepeatableSnapshots {
     }
 
     fn check(&self, history: &History) -> Verdict {
-        let (operations, too_old) = (Operation::all(history), Value::keyword(TOO_OLD));
-        let (mut snapshots, mut violations, mut looked_at) = (HashMap::new(), Vec::new(), 0);
+        let operations = Operation::all(history);
+        let too_old = Value::keyword(TOO_OLD);
+        let mut snapshots = HashMap::new();
+        let mut violations = Vec::new();
+        let mut looked_at = 0;
         for operation in
             operations.iter().filter(|operation| ["snapshot", "read"].contains(&operation.function()))
         {
@@ -45,7 +48,9 @@ impl Checker for RepeatableSnapshots {
             };
             looked_at += 1;
             if data != then && *data != too_old && room(&violations) {
-                let (index, data, then) = (Show(index), Show(data), Show(then));
+                let index = Show(index);
+                let data = Show(data);
+                let then = Show(then);
                 let what =
                     format!("member {member} reads {data} at index {index}, where the snapshot had {then}");
                 violations.push(Violation::at(what, evidence([snapshot, operation])));

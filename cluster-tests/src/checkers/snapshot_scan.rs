@@ -116,13 +116,15 @@ fn misshapen(versions: &[i64]) -> Option<String> {
         return Some(format!("a scan returned a corrupted document: {place}"));
     }
     if let Some(place) = versions.windows(2).position(|two| two[1] > two[0]) {
-        let (one, other) = (versions[place], versions[place + 1]);
+        let one = versions[place];
+        let other = versions[place + 1];
         let next = place + 1;
         return Some(format!(
             "a scan returned document {next} at version {other} after {place} at {one}: not one snapshot"
         ));
     }
-    let (first, last) = (versions.first()?, versions.last()?);
+    let first = versions.first()?;
+    let last = versions.last()?;
     (first - last > 1).then(|| format!("a scan returned versions from {first} to {last}: not one snapshot"))
 }
 

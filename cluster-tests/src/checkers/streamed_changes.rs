@@ -125,7 +125,8 @@ impl<'a> Stream<'a> {
 
     /// Events are in the order of real time, and their cluster times never fall and are the same in all streams.
     fn check_order(&mut self, writes: &Writes<'a>, times: &HashMap<i64, i64>) {
-        let (mut newest, mut last_time) = (None::<i64>, i64::MIN);
+        let mut newest = None::<i64>;
+        let mut last_time = i64::MIN;
         for place in 0..self.arrivals.len() {
             let Arrival { change, time, batch } = self.arrivals[place];
             let write = writes.of(change);
@@ -154,7 +155,8 @@ impl<'a> Stream<'a> {
             let (Some(first), Some(last)) = (places.first(), places.last()) else { continue };
             let own_times: BTreeSet<_> = changes.iter().filter_map(|change| times.get(change)).collect();
             let is_together = last - first + 1 == places.len() && own_times.len() == 1;
-            let (shown, batch) = (Show(write.argument()), self.arrivals[*last].batch);
+            let shown = Show(write.argument());
+            let batch = self.arrivals[*last].batch;
             if !is_ordered {
                 self.report(&format!("the changes {shown} arrived in another order"), &[write, &batch]);
             } else if write.function() == "transaction" && !is_together {
@@ -242,7 +244,8 @@ impl Checker for StreamedChanges {
                 *resumed.entry(how).or_default() += 1;
             }
         }
-        let (events, batches) = (resumed.get("event-token")?, resumed.get("batch-token")?);
+        let events = resumed.get("event-token")?;
+        let batches = resumed.get("batch-token")?;
         Some(format!("resumed {events} times after an event, and {batches} times after a batch"))
     }
 }

@@ -32,7 +32,8 @@ impl Script {
         error: Option<&str>,
     ) -> Self {
         let index = self.history.events.len() as u64;
-        let (function, error) = (function.to_owned(), error.map(str::to_owned));
+        let function = function.to_owned();
+        let error = error.map(str::to_owned);
         self.history.events.push(Event { index, time: index, process, kind, function, value, error });
         self
     }

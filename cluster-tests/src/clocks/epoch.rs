@@ -36,7 +36,8 @@ mod tests {
 
     #[test]
     fn each_fault_has_an_odd_period() {
-        let (clocks, mut seen) = (ClockEpoch::default(), Vec::new());
+        let clocks = ClockEpoch::default();
+        let mut seen = Vec::new();
         for step in
             [ClockEpoch::end_fault, ClockEpoch::begin_fault, ClockEpoch::begin_fault, ClockEpoch::end_fault]
         {

@@ -186,7 +186,8 @@ impl Battlefield {
     pub fn next_id(&mut self) -> u64 {
         loop {
             self.last_id += 1;
-            let (id, network) = (self.last_id, self.cluster.network());
+            let id = self.last_id;
+            let network = self.cluster.network();
             let taken = |other: &Member| network.is_some_and(|network| network.same_place(id, other.id()));
             if !self.cluster.members().iter().any(taken) {
                 return id;

@@ -114,7 +114,8 @@ pub(super) fn is_of_bystander(database: &str) -> bool {
 /// If the replica set refuses that for `deadline`.
 pub async fn create_first(cluster: &Cluster, deadline: Duration) -> anyhow::Result<()> {
     for tenant in [EARLY, BYSTANDER] {
-        let (request, tenants) = (request(cluster, tenant)?, cluster.client()?.tenants());
+        let request = request(cluster, tenant)?;
+        let tenants = cluster.client()?.tenants();
         let create =
             async || tenants.create(request.clone()).await.map(drop).map_err(|error| error.to_string());
         wait_for("the first tenants", deadline, create).await?;
@@ -177,7 +178,8 @@ fn fail(
 
 /// The same each time, so that it can be repeated.
 fn request(cluster: &Cluster, (name, region, workloads): Tenant) -> anyhow::Result<CreateTenantRequest> {
-    let (admin, region) = (cluster.kms().admin(), Region::parse(region)?);
+    let admin = cluster.kms().admin();
+    let region = Region::parse(region)?;
     let known = admin.list()?.into_iter().map(|key| key.arn).find(|key| *key.region() == region);
     let key: KeyName = known.map_or_else(|| admin.create(&region, false), Ok)?;
     let databases = workloads.split(' ').map(|workload| format!("chaos-{workload}")).collect();
@@ -203,7 +205,8 @@ impl Fault for TenantFault {
 
     async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
         let (name, region, _) = *[EARLY, LATE].choose(rng).expect("there are two");
-        let (admin, region) = (field.cluster.kms().admin().clone(), Region::parse(region)?);
+        let admin = field.cluster.kms().admin().clone();
+        let region = Region::parse(region)?;
         let is_for_one = matches!(self.kind, Kind::Fail(_, Victims::One) | Kind::Flap(Victims::One));
         let victim = field.cluster.ids().choose(rng).copied().filter(|_| is_for_one);
         match self.kind {
@@ -223,7 +226,8 @@ impl Fault for TenantFault {
             Kind::Fail(fault, _) => fail(&admin, &region, fault, victim)?,
             Kind::Flap(_) => {
                 fail(&admin, &region, LocalFault::Denied, victim)?;
-                let (region, pauses): (_, [u64; 8]) = (region.clone(), rand::RngExt::random(rng));
+                let region = region.clone();
+                let pauses: [u64; 8] = rand::RngExt::random(rng);
                 // A delay of nothing works, and keeps other faults off the Region.
                 let states = [LocalFault::Slow(0), LocalFault::Denied].into_iter().cycle();
                 self.flapping = Some(tokio::spawn(async move {

@@ -49,12 +49,14 @@ fn agree(
     (one, expected): (u64, &StateHashResponse),
     (other, found): (u64, &StateHashResponse),
 ) -> anyhow::Result<()> {
-    let (index, of_other) = (expected.database_index, found.database_index);
+    let index = expected.database_index;
+    let of_other = found.database_index;
     if index != of_other {
         bail!("the last change of {database} is {index} on member {one} and {of_other} on {other}");
     }
     if expected.collections != found.collections {
-        let (expected, found) = (&expected.collections, &found.collections);
+        let expected = &expected.collections;
+        let found = &found.collections;
         bail!("members {one} and {other} differ in {database}: {expected:?} and {found:?}");
     }
     Ok(())

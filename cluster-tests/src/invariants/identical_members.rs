@@ -35,7 +35,8 @@ pub async fn identical_members(
     for member in cluster.members() {
         let own = member.status().await?.databases;
         if own != databases.len() as u64 {
-            let (id, listed) = (member.id(), databases.len());
+            let id = member.id();
+            let listed = databases.len();
             bail!("member {id} has {own} databases, the replica set lists {listed}");
         }
     }

@@ -78,7 +78,9 @@ mod tests {
             fs::write(&path, json.to_string()).unwrap();
             path
         };
-        let (one, two, copy) = (keystore("1", 'a'), keystore("2", 'b'), keystore("3", 'a'));
+        let one = keystore("1", 'a');
+        let two = keystore("2", 'b');
+        let copy = keystore("3", 'a');
         independent_keys(&[one.clone(), two]).unwrap();
         let error = independent_keys(&[one, copy]).unwrap_err().to_string();
         assert!(error.contains("/raft/0/wrapped"), "{error}");

@@ -216,7 +216,8 @@ impl AwsKmsService {
 
     fn put_use(&self, change: impl Fn(&str) -> String) {
         for (id, made) in &self.used {
-            let (name, policy) = (format!("{USE}-{id}"), change(&made.key_use));
+            let name = format!("{USE}-{id}");
+            let policy = change(&made.key_use);
             if self.options.external_id.is_some() {
                 self.owner.set_role_policy(ROLE, &name, &policy);
             } else {

@@ -68,7 +68,8 @@ async fn open_links_carry_everything_both_ways_and_count_it() {
     two.write_all(b"answer").await.unwrap();
     takes(&mut one, b"answer").await;
     wait_for("the counts", LONG, async || {
-        let (there, back) = (network.counts(1, 2), network.counts(2, 1));
+        let there = network.counts(1, 2);
+        let back = network.counts(2, 1);
         let right = there.bytes == large.len() as u64 && back.bytes == 6;
         let right = right && (there.connections, back.connections) == (1, 0);
         if right { Ok(()) } else { Err(format!("{there:?} {back:?}")) }

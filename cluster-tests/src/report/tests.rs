@@ -42,7 +42,8 @@ fn example(seconds: u64) -> Timeline {
         });
         at += rng.random_range(1..6);
     }
-    let (mut at, mut term) = (0, 1);
+    let mut at = 0;
+    let mut term = 1;
     while at < seconds {
         let to = (at + rng.random_range(3..25)).min(seconds);
         let member = rng.random_range(1..=3);

@@ -52,7 +52,8 @@ impl Statement {
             let found = by_id(lists, self.key).await?;
             return Ok(self.with(found.map_or(Value::list([]), |document| numbers(&document, "elements"))));
         };
-        let (filter, update) = (doc! { "_id": self.key }, doc! { "$push": { "elements": element } });
+        let filter = doc! { "_id": self.key };
+        let update = doc! { "$push": { "elements": element } };
         lists.update_one(&filter, &update, UpdateOptions::upsert()).await?;
         Ok(self.invocation())
     }

@@ -113,7 +113,9 @@ impl Workload for Causal {
         if rng.random_ratio(1, 12) {
             return self.write(context, process).await;
         }
-        let (key, mut members, mut seen) = (self.key(), context.members.now(), 0);
+        let key = self.key();
+        let mut members = context.members.now();
+        let mut seen = 0;
         members.shuffle(rng);
         for member in &members {
             for _ in 0..TRIES {

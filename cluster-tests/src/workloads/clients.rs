@@ -84,8 +84,10 @@ impl Clients {
     /// If the driver rejects its options, or the setup fails.
     pub async fn start(workload: Arc<dyn Workload>, options: ClientsOptions) -> anyhow::Result<Self> {
         let recorder = Recorder::new(workload.name(), options.start);
-        let (stop, steps) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let (tasks, clients) = (JoinSet::new(), options.clients);
+        let stop = Arc::new(AtomicBool::new(false));
+        let steps = Arc::new(AtomicU64::new(0));
+        let tasks = JoinSet::new();
+        let clients = options.clients;
         let mut all = Self { workload, options, recorder, stop, steps, tasks, driver: None };
         let context = all.context(ClientOptions { deadline: SETUP, ..all.options.driver.clone() })?;
         let name = all.workload.name();
@@ -102,8 +104,11 @@ impl Clients {
         let driver = self.workload.client_options(self.options.driver.clone(), &mut rng);
         let context = self.context(driver)?;
         self.driver.get_or_insert_with(|| context.client.clone());
-        let (workload, recorder) = (self.workload.clone(), self.recorder.clone());
-        let (stop, steps, pause) = (self.stop.clone(), self.steps.clone(), self.options.pause);
+        let workload = self.workload.clone();
+        let recorder = self.recorder.clone();
+        let stop = self.stop.clone();
+        let steps = self.steps.clone();
+        let pause = self.options.pause;
         self.tasks.spawn(async move {
             let mut process = recorder.process();
             while !stop.load(Ordering::Relaxed) && !recorder.is_full() {
@@ -118,7 +123,8 @@ impl Clients {
     fn context(&self, driver: ClientOptions) -> anyhow::Result<WorkloadContext> {
         let endpoints = self.options.members.now().into_values().collect();
         let client = Client::connect(ClientOptions { endpoints, ..driver.clone() });
-        let (deadline, give_up_after) = (driver.deadline.min(ONE_MEMBER), Some(Duration::ZERO));
+        let deadline = driver.deadline.min(ONE_MEMBER);
+        let give_up_after = Some(Duration::ZERO);
         let of_one = ClientOptions { deadline, give_up_after, ..driver };
         Ok(WorkloadContext {
             client: client.context("a driver for a workload")?,

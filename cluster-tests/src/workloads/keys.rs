@@ -71,7 +71,8 @@ const FIRST_TRY_US: std::ops::RangeInclusive<u64> = 200..=3000;
 /// A driver that retries its calls before they can have been answered.
 pub(super) fn cut_short(options: ClientOptions, rng: &mut ChaCha8Rng) -> ClientOptions {
     let first_try = Some(Duration::from_micros(rng.random_range(FIRST_TRY_US)));
-    let (first_backoff, max_backoff) = (Duration::from_millis(1), Duration::from_millis(100));
+    let first_backoff = Duration::from_millis(1);
+    let max_backoff = Duration::from_millis(100);
     ClientOptions { first_try, first_backoff, max_backoff, ..options }
 }
 

@@ -233,7 +233,8 @@ async fn insert_all(collection: &Collection) -> Result<(), Error> {
 
 async fn move_some(collection: &Collection, is_first: bool, rng: &mut ChaCha8Rng) -> Result<(), Error> {
     let ids: Vec<i64> = (0..MOVED).map(|_| rng.random_range(0..MOVING)).collect();
-    let (filter, update) = (doc! { "_id": { "$in": ids } }, doc! { "$set": keys(is_first) });
+    let filter = doc! { "_id": { "$in": ids } };
+    let update = doc! { "$set": keys(is_first) };
     collection.update_many(&filter, update, UpdateOptions::default()).await.map(drop)
 }
 

@@ -29,7 +29,8 @@ pub(super) struct Turn<'a, T> {
 impl<T> Paced<T> {
     /// A turn, unless another client has one or the pause lasts.
     pub(super) fn try_turn(&self) -> Option<Turn<'_, T>> {
-        let (inner, began) = (self.0.try_lock().ok()?, Instant::now());
+        let inner = self.0.try_lock().ok()?;
+        let began = Instant::now();
         inner.not_before.is_none_or(|time| time <= began).then(|| Turn { inner, began })
     }
 

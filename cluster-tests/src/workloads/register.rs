@@ -71,7 +71,8 @@ impl Register {
     async fn write(&self, registers: &Collection, process: &mut Process, key: i64) {
         let value = self.values.next();
         process.invoke("write", pair(key, Value::Int(value)));
-        let (filter, update) = (doc! { "_id": key }, doc! { "$set": { "value": value } });
+        let filter = doc! { "_id": key };
+        let update = doc! { "$set": { "value": value } };
         match registers.update_one(&filter, &update, UpdateOptions::upsert()).await {
             Ok(_) => {
                 process.ok(pair(key, Value::Int(value)));
@@ -85,7 +86,8 @@ impl Register {
         let new = self.values.next();
         let value = pair(key, Value::list([Value::Int(old), Value::Int(new)]));
         process.invoke("cas", value.clone());
-        let (filter, update) = (doc! { "_id": key, "value": old }, doc! { "$set": { "value": new } });
+        let filter = doc! { "_id": key, "value": old };
+        let update = doc! { "$set": { "value": new } };
         match registers.update_one(&filter, &update, UpdateOptions::default()).await {
             Ok(result) if result.matched == 0 => process.end(EventKind::Fail, "mismatch"),
             Ok(_) => {
@@ -123,7 +125,8 @@ impl Workload for Register {
     }
 
     async fn step(&self, context: &WorkloadContext, process: &mut Process, rng: &mut ChaCha8Rng) {
-        let (registers, key) = (registers(context), self.keys.pick(rng));
+        let registers = registers(context);
+        let key = self.keys.pick(rng);
         let choice = rng.random_range(0..10);
         let seen = self.seen.lock().get(&key).copied();
         match (choice, seen) {

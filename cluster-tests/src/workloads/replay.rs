@@ -40,8 +40,8 @@ impl Replay<'_> {
             context.members.addresses().into_values().choose(rng).context("there are no members")?;
         let read = async move {
             let connection = MongoConnection::open(&address).await?;
-            let (scope, options) =
-                (Scope::Database(self.database), doc! { "startAtOperationTime": self.start });
+            let scope = Scope::Database(self.database);
+            let options = doc! { "startAtOperationTime": self.start };
             let (mut stream, mut events) =
                 ChangeStream::open_on(connection, scope, options, Some(self.filter), BATCH).await?;
             while !events.iter().any(&is_last) {

@@ -80,7 +80,8 @@ impl Workload for Retries {
     }
 
     async fn step(&self, context: &WorkloadContext, process: &mut Process, rng: &mut ChaCha8Rng) {
-        let (counters, key) = (counters(context), self.keys.pick(rng));
+        let counters = counters(context);
+        let key = self.keys.pick(rng);
         if rng.random_range(0..10) == 0 {
             read(&counters, process, key).await;
         } else {

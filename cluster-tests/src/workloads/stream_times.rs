@@ -82,7 +82,8 @@ impl StreamTimes {
         let mut other = process.sibling();
         let long = async {
             let (change, value) = self.invoke(context, process, "write-many");
-            let (clocks, filter) = (clocks(context), doc! { "many": true });
+            let clocks = clocks(context);
+            let filter = doc! { "many": true };
             let result = clocks.update_many(&filter, update(change), UpdateOptions::default()).await;
             record(process, value, result.map(drop));
         };
@@ -101,7 +102,8 @@ impl StreamTimes {
         if or_abort(&transaction, process, locked).await.is_none() {
             return;
         }
-        let (second, mut waiter) = (now_ms() / 1000 + 1, process.sibling());
+        let second = now_ms() / 1000 + 1;
+        let mut waiter = process.sibling();
         let holder = async {
             sleep(Duration::from_millis((second * 1000 - now_ms()).clamp(0, 1000).cast_unsigned())).await;
             self.overtake(context, &mut process.sibling()).await;

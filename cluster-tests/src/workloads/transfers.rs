@@ -145,7 +145,8 @@ impl Workload for Transfers {
     }
 
     async fn step(&self, context: &WorkloadContext, process: &mut Process, rng: &mut ChaCha8Rng) {
-        let (banks, bank) = (banks(context), self.banks.pick(rng));
+        let banks = banks(context);
+        let bank = self.banks.pick(rng);
         if self.open(&banks, bank).await.is_err() {
             // The next step retries.
             return;

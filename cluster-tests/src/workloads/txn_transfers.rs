@@ -79,14 +79,15 @@ async fn transfer(context: &WorkloadContext, process: &mut Process, transfer: Tr
     let Transfer { from, to, amount } = transfer;
     process.invoke("transfer", transfer.value());
     let committed = transact(context, process, Isolation::Snapshot, |transaction| async move {
-        let (source, target) =
-            (collection(context, &transaction, from), collection(context, &transaction, to));
+        let source = collection(context, &transaction, from);
+        let target = collection(context, &transaction, to);
         let filter = doc! { "_id": from, "balance": { "$gte": amount } };
         let update = doc! { "$inc": { "balance": -amount } };
         if source.update_one(&filter, &update, UpdateOptions::default()).await?.matched == 0 {
             return Ok(false);
         }
-        let (filter, update) = (doc! { "_id": to }, doc! { "$inc": { "balance": amount } });
+        let filter = doc! { "_id": to };
+        let update = doc! { "$inc": { "balance": amount } };
         target.update_one(&filter, &update, UpdateOptions::default()).await?;
         Ok(true)
     });

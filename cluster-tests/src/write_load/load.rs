@@ -74,7 +74,8 @@ impl Load {
             let collection = client.database(&options.database).collection(&options.collection);
             let own = ChaCha8Rng::seed_from_u64(rng.random());
             let mut writer = Writer::new(number, collection, own, options.pad);
-            let (stop, acknowledged) = (stop.clone(), acknowledged.clone());
+            let stop = stop.clone();
+            let acknowledged = acknowledged.clone();
             let burst_end = burst_end.clone();
             let longest = options.longest_write;
             writers.spawn(async move {

@@ -28,7 +28,8 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(number: usize, collection: Collection, rng: ChaCha8Rng, pad: usize) -> Self {
-        let (alive, ledger) = (Vec::new(), Ledger::default());
+        let alive = Vec::new();
+        let ledger = Ledger::default();
         Self { number, collection, rng, pad, next: 0, alive, tally: None, ledger }
     }
 

@@ -84,7 +84,8 @@ fn copy_with_another_tag(cluster: &Cluster, key: &str) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletions_and_overwrites_hide_no_locked_backup() -> anyhow::Result<()> {
     let mut cluster = start("backup-hidden").await?;
-    let (owner, endpoint) = (cluster.aws().owner().clone(), cluster.aws().emulator().url());
+    let owner = cluster.aws().owner().clone();
+    let endpoint = cluster.aws().emulator().url();
     owner.create_bucket("backups");
     assert_eq!(set(&cluster, &["--lock", "compliance"]).await?, "");
     idle(&cluster).await?;

@@ -45,7 +45,8 @@ async fn assert_listed_keys_are_needed(
     cmks: &[KeyName],
 ) -> anyhow::Result<usize> {
     let backups = cluster.client()?.backups();
-    let (listed, all) = (backups.keys().await?.keys, backups.list(None).await?.backups);
+    let listed = backups.keys().await?.keys;
+    let all = backups.list(None).await?.backups;
     let accepted: Vec<_> = cmks.iter().map(|cmk| format!("--cmk={cmk}")).collect();
     let current = cmks.last().context("a key")?;
     for cmk in cmks.iter().filter(|cmk| *cmk != current) {
@@ -78,7 +79,8 @@ async fn old_keys_are_named_until_their_backups_are_rewrapped() -> anyhow::Resul
         run(&cluster, &["backup", "now"]).await?;
         cmks.push(replace_key(&cluster, idle(&cluster).await?).await?);
     }
-    let (oldest, older) = (cmks[0].to_string(), cmks[1].to_string());
+    let oldest = cmks[0].to_string();
+    let older = cmks[1].to_string();
     assert!(run(&cluster, &["keys", "progress"]).await?.contains(&oldest));
     assert_eq!(assert_listed_keys_are_needed(&cluster, &store, &cmks).await?, 3);
 
@@ -145,7 +147,8 @@ async fn listed(cluster: &Cluster, more: &[&str], texts: &[&str]) -> anyhow::Res
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_says_which_keys_still_open_data() -> anyhow::Result<()> {
     let mut cluster = builder("backup-inventory").members(1).start().await?;
-    let (home, admin) = (cluster.kms().cmk().clone(), LocalKmsAdmin::new(cluster.kms().dir()));
+    let home = cluster.kms().cmk().clone();
+    let admin = LocalKmsAdmin::new(cluster.kms().dir());
     let replicas = [
         home.in_region(&Region::parse(OTHER_REGION)?)?,
         admin.replicate(&home, &Region::parse("us-east-1")?)?,

@@ -29,7 +29,8 @@ async fn insert(cluster: &Cluster, numbers: std::ops::Range<i32>) -> anyhow::Res
 }
 
 async fn answers(cluster: &Cluster, database: &str) -> anyhow::Result<Vec<Vec<Bson>>> {
-    let (database, mut answers) = (cluster.client()?.database(database), Vec::new());
+    let database = cluster.client()?.database(database);
+    let mut answers = Vec::new();
     for command in [
         doc! { "find": "doors" },
         doc! { "find": "places", "filter": { "place": { "$nearSphere": [3.1, 0] } } },

@@ -45,7 +45,8 @@ async fn beyond_the_limit_a_gap_is_named_and_a_new_backup_ends_it() -> anyhow::R
     let first = idle(&cluster).await?;
     run(&cluster, &["backup", "flush"]).await?;
     mount(&store, false)?;
-    let (documents, mut rng) = (cluster.client()?.database("load").collection("bulk"), seeds::seeded());
+    let documents = cluster.client()?.database("load").collection("bulk");
+    let mut rng = seeds::seeded();
     bulk(&documents, 0, 1, 10, &mut rng).await?;
     let lost = cluster.member(1).status().await?.applied_index.to_string();
     bulk(&documents, 1, 120, 1 << 20, &mut rng).await?;

@@ -140,8 +140,8 @@ async fn what_was_dropped_is_restored_as_it_was_last() -> anyhow::Result<()> {
     run(&cluster, &["db", "drop", "paused", "--yes"]).await?;
     run(&cluster, &["backup", "resume"]).await?;
     newer(&cluster, last).await?;
-    let (before, orders) =
-        (DateTime::now().try_to_rfc3339_string()?, cluster.client()?.database("shop").collection("orders"));
+    let before = DateTime::now().try_to_rfc3339_string()?;
+    let orders = cluster.client()?.database("shop").collection("orders");
     for _ in 0..60 {
         orders.insert_one(doc! {}).await?;
     }

@@ -11,7 +11,8 @@ const STORE: &str = "s3://backups/a set+1";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_go_to_a_bucket_with_the_documented_permissions() -> anyhow::Result<()> {
     let mut cluster = builder("backup-s3").members(1).aws(AwsKmsOptions::default()).start().await?;
-    let (owner, endpoint) = (cluster.aws().owner().clone(), cluster.aws().emulator().url());
+    let owner = cluster.aws().owner().clone();
+    let endpoint = cluster.aws().emulator().url();
     let bucket = ["--s3-endpoint", &endpoint, "--region", "us-east-1"];
     let set = |url, more: &[&'static str]| [&["backup", "set", "--to", url], &bucket[..], more].concat();
     let allow = |actions: &[&str]| {

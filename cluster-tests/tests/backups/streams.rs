@@ -9,7 +9,8 @@ use super::{back_up, builder, finish};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_set_refuses_old_tokens_and_streams_its_own_writes() -> anyhow::Result<()> {
     let mut cluster = builder("backup-streams").members(1).start().await?;
-    let (address, scope) = (cluster.member(1).address().to_owned(), Scope::Collection("shop", "orders"));
+    let address = cluster.member(1).address().to_owned();
+    let scope = Scope::Collection("shop", "orders");
     let client = cluster.client()?;
     let orders = client.database("shop").collection("orders");
     orders.insert_one(doc! { "_id": "in the backup" }).await?;

@@ -23,7 +23,8 @@ const TRANSFERS: i64 = 25;
 async fn transfer(client: &Client) -> coffer_client::Result<()> {
     let work = |transaction: coffer_client::Transaction| async move {
         for (bank, amount) in BANKS.into_iter().zip([-1_i64, 1]) {
-            let (bank, change) = (transaction.database(bank), doc! { "$inc": { "balance": amount } });
+            let bank = transaction.database(bank);
+            let change = doc! { "$inc": { "balance": amount } };
             bank.collection("accounts").update_one(&doc! {}, &change, UpdateOptions::default()).await?;
             bank.collection("ledger").insert_one(doc! { "text": MARKER }).await?;
         }
@@ -75,12 +76,14 @@ async fn no_moment_shows_half_a_transfer_and_shredding_one_bank_leaves_the_other
     assert_eq!(names, [BANKS[1]]);
     assert_eq!(balance(&cluster.client()?, BANKS[1]).await?, CLIENTS * TRANSFERS);
 
-    let (mut rng, mut totals) = (seeds::seeded(), BTreeSet::new());
+    let mut rng = seeds::seeded();
+    let mut totals = BTreeSet::new();
     for _ in 0..MOMENTS {
         let index = rng.random_range(first..=last);
         cluster.restore(&["--from", &whole, "--at", &index.to_string()]).await?;
         let client = cluster.client()?;
-        let (from, to) = (balance(&client, BANKS[0]).await?, balance(&client, BANKS[1]).await?);
+        let from = balance(&client, BANKS[0]).await?;
+        let to = balance(&client, BANKS[1]).await?;
         assert_eq!(from + to, 0, "at {index}");
         totals.insert(to);
     }

@@ -86,7 +86,8 @@ impl Life {
             server.ask(command, &self.key.to_string());
             return Ok(());
         }
-        let (aws, key) = (self.cluster.aws(), self.key.to_string());
+        let aws = self.cluster.aws();
+        let key = self.key.to_string();
         match command {
             "outage" => aws.set_all(ServiceFault::Refused).await?,
             "throttle" => aws.set_all(ServiceFault::THROTTLED).await?,
@@ -212,12 +213,15 @@ fn version(member: &Member) -> anyhow::Result<Value> {
 
 /// Answers every probe of a member that has the default options with `code`, on a simulated clock.
 fn serve_for_ten_minutes(key: &KeyName, code: &str) -> anyhow::Result<()> {
-    let (policy, place, error) = (Policy::default(), key.region(), KmsError::from_code(code, ""));
+    let policy = Policy::default();
+    let place = key.region();
+    let error = KmsError::from_code(code, "");
     let outcome =
         ProbeOutcome { verdict: error.class.into(), error: Some(error), ..ProbeOutcome::accessible(place) };
     let watched =
         WatchedKey { standby: None, cmk: key.clone(), regions: vec![place.clone()], settings_version: 0 };
-    let (mut machine, mut probes) = (Machine::new(policy, watched, place.clone(), Duration::ZERO, None), 0);
+    let mut machine = Machine::new(policy, watched, place.clone(), Duration::ZERO, None);
+    let mut probes = 0;
     for now in (0..=600).map(Duration::from_secs) {
         if !machine.on(now, Event::Tick).probe.is_empty() {
             let seen = Observation::new(&outcome, policy.key_store, now);

@@ -28,8 +28,8 @@ async fn move_through(vault: KeyServer) -> anyhow::Result<()> {
         log_in_to(settings, &kmip);
     });
     let mut cluster = builder.start().await?;
-    let (aws, options) =
-        (cluster.aws().cmk().to_string(), LoadOptions { writers: 2, ..LoadOptions::default() });
+    let aws = cluster.aws().cmk().to_string();
+    let options = LoadOptions { writers: 2, ..LoadOptions::default() };
     let store = back_up(&cluster).await?;
     run(&cluster, &["insert", "shop.orders", r#"{"_id": "before"}"#]).await?;
     let moment = cluster.wait_converged(SOON).await?.to_string();

@@ -57,7 +57,8 @@ async fn only_calls_without_data_pass(cluster: &Cluster, cluster_id: &str) -> an
 
 /// Introduces a key of its own, and answers the challenge with what it can see of it.
 async fn guess_the_answer(cluster: &Cluster, cluster_id: &str) -> anyhow::Result<()> {
-    let (thief, member) = (Thief::new(cluster, cluster_id, STOLEN, Guise::WithOwnKey)?, cluster.member(1));
+    let thief = Thief::new(cluster, cluster_id, STOLEN, Guise::WithOwnKey)?;
+    let member = cluster.member(1);
     let public_key = thief.prove(b"")[..32].to_vec().into();
     let key = pb::PeerKeyRecord { member_id: STOLEN, public_key, incarnation: u64::MAX, master_version: 9 };
     let statement = pb::PeerKeys { keys: vec![key], ..Default::default() }.encode_to_vec();
@@ -91,8 +92,8 @@ async fn a_stolen_disk_gets_nothing_from_the_running_set() -> anyhow::Result<()>
     // With the traffic redirected.
     cluster.client()?.admin().transfer_leader(Some(1)).await?;
     for guise in [Guise::Sealed, Guise::WithOwnKey] {
-        let (thief, heard) =
-            (Thief::new(&cluster, &cluster_id, STOLEN, guise)?, Arc::<Mutex<Overheard>>::default());
+        let thief = Thief::new(&cluster, &cluster_id, STOLEN, guise)?;
+        let heard = Arc::<Mutex<Overheard>>::default();
         let mut server = thief.listen(cluster.member(STOLEN).address(), heard.clone()).await?;
         // Not through a client of the whole set, which would call the thief too.
         let leader = cluster.member(1).client()?;
@@ -115,7 +116,8 @@ async fn a_stolen_disk_gets_nothing_from_the_running_set() -> anyhow::Result<()>
     }
 
     // The directory itself stays sealed without KMS, and is a member again with it.
-    let (kms, no_kms) = (cluster.kms().dir().to_owned(), cluster.folder().join("no-kms"));
+    let kms = cluster.kms().dir().to_owned();
+    let no_kms = cluster.folder().join("no-kms");
     copy_folder(&kms, &no_kms)?;
     coffer_keyring::kms::local::LocalKmsAdmin::new(&no_kms).disable(cluster.kms().cmk())?;
     for (dir, state) in [(no_kms, MemberState::Sealed), (kms, MemberState::Serving)] {
@@ -134,7 +136,8 @@ async fn a_revoked_member_gets_nothing_within_a_minute() -> anyhow::Result<()> {
     let (cluster, cluster_id) = start("revoked-member").await?;
     cluster.client()?.admin().transfer_leader(Some(1)).await?;
     // The newer list is appended to the older one.
-    let (list, since) = (cluster.pem("crl"), Instant::now());
+    let list = cluster.pem("crl");
+    let since = Instant::now();
     let older = std::fs::read_to_string(&list)?;
     cluster.certs(&["revoke", &cluster.pem(&format!("member-{STOLEN}"))]).await?;
     let appended = cluster.pem("appended");

@@ -48,7 +48,8 @@ pub struct Overheard {
 impl Thief {
     /// With the certificate of member `id`, and without a revocation list.
     pub fn new(cluster: &Cluster, cluster_id: &str, id: u64, guise: Guise) -> anyhow::Result<Self> {
-        let (certificate, ca) = (cluster.pem(&format!("member-{id}")), cluster.pem("ca"));
+        let certificate = cluster.pem(&format!("member-{id}"));
+        let ca = cluster.pem("ca");
         let tls = MemberTls::load(MemberFiles {
             cluster: cluster_id.to_owned(),
             member: id,
@@ -94,7 +95,8 @@ impl Thief {
 
     /// Makes every call between members. Returns each one's name, and its error.
     pub async fn call_all(&self, to: &Member) -> anyhow::Result<BTreeMap<String, Option<Status>>> {
-        let (channel, mut errors) = (self.channel(to)?, BTreeMap::new());
+        let channel = self.channel(to)?;
+        let mut errors = BTreeMap::new();
         for path in peer_calls()? {
             errors.insert(name(&path), self.call(channel.clone(), to, &path).await?);
         }
@@ -110,14 +112,16 @@ impl Thief {
         let mut grpc = tonic::client::Grpc::new(channel);
         grpc.ready().await?;
         // A number in field 1: the first index for `ReadLog`, the member for `Recall`.
-        let (request, codec) = (self.request(to, self.id)?, ProstCodec::<u64, ()>::default());
+        let request = self.request(to, self.id)?;
+        let codec = ProstCodec::<u64, ()>::default();
         Ok(grpc.server_streaming(request, path.parse()?, codec).await.err())
     }
 
     /// Answers at `address` until the result is dropped.
     pub async fn listen(&self, address: &str, heard: Arc<Mutex<Overheard>>) -> anyhow::Result<JoinSet<()>> {
-        let (listener, tls, mut tasks) =
-            (TcpListener::bind(address).await?, self.tls.clone(), JoinSet::new());
+        let listener = TcpListener::bind(address).await?;
+        let tls = self.tls.clone();
+        let mut tasks = JoinSet::new();
         let (connected, connections) = futures::channel::mpsc::unbounded::<io::Result<_>>();
         let calls = heard.clone();
         let service = tower::service_fn(move |request: http::Request<tonic::body::Body>| {
@@ -144,7 +148,8 @@ fn peer_calls() -> anyhow::Result<Vec<String>> {
     let mut paths = vec!["/coffer.v1.Admin/StateHash".to_owned()];
     for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto/coffer/internal/v1"))?
     {
-        let (text, mut service) = (std::fs::read_to_string(file?.path())?, "");
+        let text = std::fs::read_to_string(file?.path())?;
+        let mut service = "";
         for line in text.lines() {
             match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
                 ["service", name, ..] => service = name,

@@ -24,7 +24,8 @@ const DATABASES: [&str; 2] = ["north", "south"];
 #[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
 async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> anyhow::Result<()> {
     let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
-    let (released, current) = (Binaries::in_dir(Path::new(&dir))?, Binaries::find()?);
+    let released = Binaries::in_dir(Path::new(&dir))?;
+    let current = Binaries::find()?;
     let mut cluster = ClusterBuilder::new("upgrade").programs(released.clone()).start_secured().await?;
     let store = cluster.folder().join("store").display().to_string();
     std::fs::create_dir(&store)?;
@@ -39,7 +40,8 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
     let stop = Arc::new(AtomicBool::new(false));
     // The first releases have none.
     let has_transactions = commit(&cluster.client()?, 0).await.is_ok();
-    let (client, stopped) = (cluster.client()?, stop.clone());
+    let client = cluster.client()?;
+    let stopped = stop.clone();
     let transactions = has_transactions.then(|| tokio::spawn(keep_committing(client, stopped)));
     let load =
         Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded());
@@ -113,10 +115,8 @@ async fn convert(cluster: &Cluster) -> anyhow::Result<()> {
     let databases = vec![LoadOptions::default().database, DATABASES[0].to_owned()];
     run(cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
     // The release's `coffer` has no tenants, and members refuse them until the new release is in force.
-    let (tenants, request) = (
-        cluster.client()?.tenants(),
-        CreateTenantRequest { name: "acme".into(), key, databases, login: None },
-    );
+    let tenants = cluster.client()?.tenants();
+    let request = CreateTenantRequest { name: "acme".into(), key, databases, login: None };
     wait_for("a tenant", SOON, async || {
         tenants.create(request.clone()).await.map_err(|error| error.to_string())
     })

@@ -17,7 +17,8 @@ use super::{REGION, REVOKED, SOON, UNAVAILABLE, all_are, builder, count, create,
 async fn an_outage_locks_nothing_and_a_restart_in_it_only_that_tenant() -> anyhow::Result<()> {
     let mut cluster = builder("tenant-outage").start().await?;
     create(&cluster, "acme").await?;
-    let (client, region) = (cluster.client()?, Region::parse(REGION)?);
+    let client = cluster.client()?;
+    let region = Region::parse(REGION)?;
     let shop = client.database("acme_shop").collection("c");
     shop.insert_one(doc! {}).await?;
     cluster.kms().admin().outage(&region)?;
@@ -63,8 +64,10 @@ async fn an_outage_locks_nothing_and_a_restart_in_it_only_that_tenant() -> anyho
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locked() -> anyhow::Result<()> {
     let cluster = builder("tenant-life").members(1).start().await?;
-    let (client, admin) = (cluster.client()?, cluster.kms().admin());
-    let (first, second) = (new_key(&cluster)?, new_key(&cluster)?);
+    let client = cluster.client()?;
+    let admin = cluster.kms().admin();
+    let first = new_key(&cluster)?;
+    let second = new_key(&cluster)?;
     let refusal =
         async |arguments: &[&str]| anyhow::Ok(cluster.coffer(arguments).await?.ended_with(1)?.stderr);
     client.database("plain").collection("c").insert_one(doc! {}).await?;

@@ -59,8 +59,10 @@ async fn use_it(connection: &mut MongoConnection, filter: &str) -> anyhow::Resul
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_tenant_is_in_no_file_and_no_memory_while_its_neighbour_works() -> anyhow::Result<()> {
     let mut cluster = builder("tenant-revoked").start().await?;
-    let (key, _) = (create(&cluster, "acme").await?, create(&cluster, "globex").await?);
-    let (client, leader) = (cluster.client()?, cluster.leader().await?);
+    let key = create(&cluster, "acme").await?;
+    create(&cluster, "globex").await?;
+    let client = cluster.client()?;
+    let leader = cluster.leader().await?;
     client.database("plain").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
     // It stays open, as one in a driver's pool does.
     let mut connection = MongoConnection::open(cluster.member(leader).address()).await?;
@@ -121,7 +123,8 @@ async fn backup_after(cluster: &Cluster, known: u64) -> anyhow::Result<u64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that() -> anyhow::Result<()> {
     let mut cluster = builder("tenant-converts").start().await?;
-    let (client, store) = (cluster.client()?, cluster.folder().join("store").display().to_string());
+    let client = cluster.client()?;
+    let store = cluster.folder().join("store").display().to_string();
     let shop = client.database("shop").collection("c");
     shop.insert_many(marked(0..500), InsertManyOptions::default()).await?;
     std::fs::create_dir(&store)?;
@@ -173,7 +176,8 @@ async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::Result<()> {
     let mut cluster = builder("tenant-outlives").start().await?;
-    let (key, client) = (create(&cluster, "acme").await?, cluster.client()?);
+    let key = create(&cluster, "acme").await?;
+    let client = cluster.client()?;
     let shop = client.database("acme_shop").collection("c");
     shop.insert_many(marked(0..500), InsertManyOptions::default()).await?;
     let store = cluster.folder().join("store").display().to_string();

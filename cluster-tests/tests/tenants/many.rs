@@ -45,12 +45,14 @@ async fn an_idle_tenant_is_without_its_key_until_a_request_and_a_revocation_hold
 async fn a_tenant_moves_to_another_set_under_its_key_while_its_neighbour_is_locked() -> anyhow::Result<()> {
     let source = builder("tenant-source").members(1).start().await?;
     let shared = source.kms().dir().display().to_string();
-    let (key, neighbour) = (create(&source, "acme").await?.to_string(), create(&source, "globex").await?);
+    let key = create(&source, "acme").await?.to_string();
+    let neighbour = create(&source, "globex").await?;
     let set_key = source.kms().cmk().to_string();
     let target = builder("tenant-target").members(1).lock_held().settings(|settings| {
         _ = settings.text("encryption.local_dir", &shared).text("encryption.cmk_arn", &set_key);
     });
-    let (target, client) = (target.start().await?, source.client()?);
+    let target = target.start().await?;
+    let client = source.client()?;
     for database in ["acme_shop", "globex_shop"] {
         client.database(database).collection("c").insert_one(doc! {}).await?;
     }
@@ -103,13 +105,15 @@ async fn a_tenant_moves_to_another_set_under_its_key_while_its_neighbour_is_lock
 async fn ten_thousand_tenants_start_within_ten_seconds_and_a_gibibyte() -> anyhow::Result<()> {
     const BUSY: usize = 100;
     let number = |name: &str, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
-    let (tenants, members) = (number("COFFER_TEST_TENANTS", 9999)?, number("COFFER_TEST_MEMBERS", 3)?);
+    let tenants = number("COFFER_TEST_TENANTS", 9999)?;
+    let members = number("COFFER_TEST_MEMBERS", 3)?;
     let small_cache = |settings: &mut coffer_cluster_tests::settings::Settings| {
         _ = settings.text("storage.block_cache", "64MiB")
     };
     let (mut cluster, client) =
         with_defaults(builder("tenant-many").members(members as u64).settings(small_cache)).await?;
-    let (key, began) = (new_key(&cluster)?.to_string(), Instant::now());
+    let key = new_key(&cluster)?.to_string();
+    let began = Instant::now();
     let ttl = doc! { "createIndexes": "c", "indexes": [{ "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 86_400 }] };
     let add = async |number: usize| {
         let name = format!("t{number}");

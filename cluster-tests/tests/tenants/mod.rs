@@ -77,7 +77,8 @@ pub(crate) async fn create(cluster: &Cluster, name: &str) -> anyhow::Result<KeyN
 }
 
 async fn create_for(cluster: &Cluster, name: &str, databases: &str) -> anyhow::Result<KeyName> {
-    let (key, client) = (new_key(cluster)?, cluster.client()?);
+    let key = new_key(cluster)?;
+    let client = cluster.client()?;
     // The release is in force a moment after the start.
     client.database("plain").collection("c").insert_one(doc! {}).await?;
     run(cluster, &["tenant", "create", name, "--key", &key.to_string(), "--databases", databases]).await?;

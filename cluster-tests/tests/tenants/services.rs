@@ -30,7 +30,8 @@ pub(super) async fn add(
     key: &str,
     login: TenantLogin,
 ) -> anyhow::Result<super::Tenant> {
-    let (name, key) = (name.to_owned(), key.to_owned());
+    let name = name.to_owned();
+    let key = key.to_owned();
     let request = CreateTenantRequest { databases: vec![name.clone()], name, key, login: Some(login) };
     Ok(cluster.client()?.tenants().create(request).await?)
 }
@@ -38,8 +39,8 @@ pub(super) async fn add(
 /// Makes a key, and a role that may use it and that members may assume, if it trusts them.
 pub(super) fn key_with_role(cluster: &Cluster, role: &str) -> (String, TenantLogin) {
     let owner = cluster.aws().owner();
-    let (key, aws_role_arn) =
-        (owner.create_key(AWS_REGION, false), owner.create_role(role, &policy(&json!([]))));
+    let key = owner.create_key(AWS_REGION, false);
+    let aws_role_arn = owner.create_role(role, &policy(&json!([])));
     let using = json!({ "Effect": "Allow", "Action": ["kms:Encrypt", "kms:Decrypt"], "Resource": key });
     owner.set_role_policy(role, "use", &policy(&json!([using])));
     let assuming = json!({ "Effect": "Allow", "Action": "sts:AssumeRole", "Resource": aws_role_arn });
@@ -179,8 +180,8 @@ async fn real_vault_and_aws_lock_within_a_minute_and_the_neighbour_notices_nothi
 
     for (name, neighbour) in [("acme", "globex"), ("globex", "acme")] {
         let options = LoadOptions { database: name.into(), writers: 2, ..LoadOptions::default() };
-        let (load, others) =
-            (Load::start(&client, &options, &mut seeded()), client.database(neighbour).collection("c"));
+        let load = Load::start(&client, &options, &mut seeded());
+        let others = client.database(neighbour).collection("c");
         // The worst moment: just after a probe has succeeded.
         let probed_at = |tenant: &super::Tenant| tenant.members[0].probed_ms;
         let began_ms = bson::DateTime::now().timestamp_millis();
@@ -235,7 +236,8 @@ async fn a_kept_key_in_aws_costs_one_login_and_one_decryption_in_an_interval() -
     let calls =
         |cluster: &Cluster| [cluster.aws().sts().requests(), cluster.aws().region(AWS_REGION).requests()];
     // From one probe of a tenant to its next: an interval.
-    let (mut probed_ms, mut counts) = (bson::DateTime::now().timestamp_millis(), Vec::new());
+    let mut probed_ms = bson::DateTime::now().timestamp_millis();
+    let mut counts = Vec::new();
     for _ in 0..2 {
         probed_ms = until(&cluster, "t0", |tenant| tenant.members[0].probed_ms > probed_ms).await?.members[0]
             .probed_ms;

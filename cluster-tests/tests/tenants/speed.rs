@@ -24,9 +24,11 @@ const TURN: Duration = Duration::from_millis(250);
 
 /// Calls of eight clients in a second.
 async fn throughput(collection: &Collection, kind: &str) -> anyhow::Result<f64> {
-    let (began, document) = (Instant::now(), || doc! { "text": "x".repeat(200) });
+    let began = Instant::now();
+    let document = || doc! { "text": "x".repeat(200) };
     let client = async |own: i32| {
-        let (mut calls, filter) = (0.0, doc! { "_id": own });
+        let mut calls = 0.0;
+        let filter = doc! { "_id": own };
         while began.elapsed() < TURN {
             match kind {
                 "finds" => drop(collection.find_one(&filter, FindOptions::default()).await?),

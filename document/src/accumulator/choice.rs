@@ -36,12 +36,14 @@ enum Shown {
 
 impl Choice {
     pub(super) fn least(settings: &Settings) -> Self {
-        let (count, collation) = (settings.count, Some(settings.collation.clone()));
+        let count = settings.count;
+        let collation = Some(settings.collation.clone());
         Self { operator: "$minN", count, greatest: false, shown: Shown::Ascending, collation }
     }
 
     pub(super) fn greatest(settings: &Settings) -> Self {
-        let (count, collation) = (settings.count, Some(settings.collation.clone()));
+        let count = settings.count;
+        let collation = Some(settings.collation.clone());
         Self { operator: "$maxN", count, greatest: true, shown: Shown::Descending, collation }
     }
 

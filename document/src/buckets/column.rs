@@ -53,7 +53,9 @@ fn interleaved(kind: u8, input: &mut &[u8], take: &mut dyn FnMut(Cell) -> Option
     } else {
         fields.into()
     };
-    let (pattern, mut leaves, mut last) = (Pattern { enters_arrays: kind != OLD_PATTERN }, Vec::new(), None);
+    let pattern = Pattern { enters_arrays: kind != OLD_PATTERN };
+    let mut leaves = Vec::new();
+    let mut last = None;
     pattern.add_leaves(&root, &mut leaves);
     while leaves.first()?.has_more() || *input.first()? != 0 {
         last = pattern.fill(&root, &mut leaves.iter_mut(), input)?;
@@ -182,7 +184,8 @@ fn to_number(value: &Bson, scale: Option<f64>) -> i128 {
 
 /// The value of the same type as `last`. Numbers wrap around at its width.
 fn from_number(number: i128, last: &Bson, scale: Option<f64>) -> Option<Bson> {
-    let (long, bytes) = (number as i64, number.to_le_bytes());
+    let long = number as i64;
+    let bytes = number.to_le_bytes();
     let text = || String::from_utf8(bytes.into_iter().rev().skip_while(|byte| *byte == 0).collect()).ok();
     Some(match last {
         Bson::Boolean(_) => (long != 0).into(),

@@ -51,7 +51,8 @@ impl BucketLayout {
     }
 
     fn measurements(&self, bucket: &Document) -> Option<Vec<Document>> {
-        let (data, mut room) = (bucket.get_document("data").ok()?, MAX_UNPACKED_BYTES);
+        let data = bucket.get_document("data").ok()?;
+        let mut room = MAX_UNPACKED_BYTES;
         let mut add = |row: &mut Document, name: &str, value: Bson| {
             room = room.checked_sub(name.len() + size_of::<Bson>() + value_length(&value).ok()?)?;
             row.insert(name, value).is_none().then_some(())

@@ -51,7 +51,8 @@ impl BucketPacker {
         let start_ms = time_ms.saturating_sub(time_ms.rem_euclid(i64::from(*rounding_seconds).max(1) * 1000));
         let meta = (!meta_field.is_empty()).then(|| measurement.remove(meta_field)).flatten();
         let meta: Document = meta.map(|meta| ("meta".to_owned(), meta)).into_iter().collect();
-        let (bytes, whole) = (measure(&measurement)?, Bson::Document(measurement.clone()));
+        let bytes = measure(&measurement)?;
+        let whole = Bson::Document(measurement.clone());
         let fits = self.open.as_ref().is_some_and(|open| {
             open.count < MEASUREMENTS
                 && open.bytes + bytes <= BYTES
@@ -61,7 +62,8 @@ impl BucketPacker {
         });
         let closed = if fits { None } else { self.finish() };
         let open = self.open.get_or_insert_with(|| {
-            let (min, max) = (whole.clone(), whole.clone());
+            let min = whole.clone();
+            let max = whole.clone();
             Bucket { meta, start_ms, min, max, data: Document::new(), count: 0, bytes: 0 }
         });
         widen(&mut open.min, &whole, Ordering::Less, &self.collation);

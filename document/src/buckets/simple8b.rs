@@ -11,7 +11,8 @@ const REPETITIONS: usize = 120;
 
 /// Appends the numbers of a word; `None` if it is malformed. `last` is the number before them.
 pub fn decode(word: u64, last: Option<u128>, numbers: &mut VecDeque<Option<u128>>) -> Option<()> {
-    let (selector, extension) = ((word & 15) as usize, (word >> 4 & 15) as usize);
+    let selector = (word & 15) as usize;
+    let extension = (word >> 4 & 15) as usize;
     // Where the numbers start, their width, that of their count, and how many zeros a unit of it means.
     let (start, width, count_width, unit) = match (selector, extension) {
         (15, _) => {

@@ -66,10 +66,8 @@ fn another_series_type_or_hour_begins_a_bucket() {
     let mut buckets: Vec<_> =
         measurements.iter().filter_map(|one| packer.add(one.clone()).unwrap()).collect();
     buckets.extend(packer.finish());
-    let (min, max) = (
-        doc! { "t": at(60), "v": { "a": 1.5, "b": [1, 4] } },
-        doc! { "t": at(62), "v": { "a": 2, "b": [3, 4] } },
-    );
+    let min = doc! { "t": at(60), "v": { "a": 1.5, "b": [1, 4] } };
+    let max = doc! { "t": at(62), "v": { "a": 2, "b": [3, 4] } };
     assert_eq!(
         (buckets.len(), &buckets[0]["control"]),
         (4, &doc! { "version": 1, "min": min, "max": max }.into())

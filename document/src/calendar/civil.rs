@@ -49,7 +49,8 @@ impl Civil {
     /// Midnight of a day. `month` and `day` start at 1; values out of range carry over.
     pub(crate) fn from_date(year: i64, month: i64, day: i64) -> Self {
         let months = year * 12 + month - 1;
-        let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
+        let year = months.div_euclid(12);
+        let month = months.rem_euclid(12) + 1;
         let year = if month <= 2 { year - 1 } else { year };
         let day_of_year = (153 * (if month > 2 { month - 3 } else { month + 9 }) + 2) / 5;
         let year_of_era = year.rem_euclid(400);

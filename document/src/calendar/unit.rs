@@ -99,7 +99,8 @@ impl Unit {
     /// How many units start between two dates, negative if `end` is before `start`; None if it exceeds an int64. Weeks
     /// start on `first_day`, Sunday being 0.
     pub(crate) fn difference(self, start: i64, end: i64, zone: &Zone, first_day: i64) -> Option<i64> {
-        let (from, to) = (zone.civil(start), zone.civil(end));
+        let from = zone.civil(start);
+        let to = zone.civil(end);
         match self.length() {
             Length::Months(length) => Some(months(to).div_euclid(length) - months(from).div_euclid(length)),
             Length::Days(length) => {

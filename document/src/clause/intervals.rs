@@ -63,9 +63,11 @@ impl Intervals {
     /// The keys in both.
     pub(crate) fn intersection(&self, other: &Self) -> Self {
         let mut ranges = Vec::new();
-        let (mut a, mut b) = (self.ranges.iter().peekable(), other.ranges.iter().peekable());
+        let mut a = self.ranges.iter().peekable();
+        let mut b = other.ranges.iter().peekable();
         while let (Some((a_lower, a_upper)), Some((b_lower, b_upper))) = (a.peek(), b.peek()) {
-            let (lower, upper) = (a_lower.max(b_lower), a_upper.min(b_upper));
+            let lower = a_lower.max(b_lower);
+            let upper = a_upper.min(b_upper);
             if lower < upper {
                 ranges.push((lower.clone(), upper.clone()));
             }
@@ -159,7 +161,8 @@ impl Intervals {
 
 /// The only key between two edges, if there is only one.
 pub(crate) fn point((lower, upper): &(Edge, Edge)) -> Option<&[u8]> {
-    let ((key, after), (end, end_after)) = (lower.parts(), upper.parts());
+    let (key, after) = lower.parts();
+    let (end, end_after) = upper.parts();
     let is_point = match key {
         [tag] => {
             let alone = [TypeClass::MinKey, TypeClass::Undefined, TypeClass::Null, TypeClass::MaxKey];

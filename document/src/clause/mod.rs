@@ -59,7 +59,8 @@ pub(crate) struct ElementMatch {
 
 impl FieldClause {
     pub(crate) fn new(path: FieldPath, values: Values, negated: bool, elements: Vec<ElementMatch>) -> Self {
-        let (one, many) = (OnceCell::new(), OnceCell::new());
+        let one = OnceCell::new();
+        let many = OnceCell::new();
         Self { path, values, negated, elements, computed: false, one, many }
     }
 

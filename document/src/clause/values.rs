@@ -36,7 +36,8 @@ pub(crate) struct FieldKeys {
 impl FieldKeys {
     pub(crate) fn new(intervals: Intervals, exact: bool) -> Self {
         let is_points = intervals.iter().all(|range| point(range).is_some());
-        let (share, bytes) = (intervals.share(), intervals.bytes());
+        let share = intervals.share();
+        let bytes = intervals.bytes();
         Self { intervals, exact, is_points, share, bytes }
     }
 

@@ -254,7 +254,8 @@ fn indexes_inherit_a_collation_and_differ_by_it() {
 fn long_texts_count_as_work() {
     let text = "x".repeat(4000);
     for filter in [doc! {"s": &text}, doc! {"s": {"$in": ["a", "b"]}}, doc! {"$expr": {"$eq": ["$s", "a"]}}] {
-        let (filter, before) = (Filter::parse_with(&filter, ignoring_case()).unwrap(), crate::steps_taken());
+        let filter = Filter::parse_with(&filter, ignoring_case()).unwrap();
+        let before = crate::steps_taken();
         filter.matches(&doc! {"s": &text}).unwrap();
         assert!(crate::steps_taken() - before >= 1000);
     }

@@ -13,7 +13,8 @@ pub(super) fn has_surely_none(bytes: &[u8]) -> bool {
 
 /// `names` has those of the enclosing documents.
 fn check<'b>(bytes: &'b [u8], is_array: bool, names: &mut Vec<&'b [u8]>) -> Option<()> {
-    let (mut elements, first) = (Elements::of(bytes).ok()?, names.len());
+    let mut elements = Elements::of(bytes).ok()?;
+    let first = names.len();
     while let Some(element) = elements.take().ok()? {
         match ElementType::from(element.kind)? {
             kind @ (ElementType::EmbeddedDocument | ElementType::Array) => {

@@ -61,7 +61,8 @@ impl FieldReader {
     fn overwrite(&mut self, bytes: &[u8]) -> Option<()> {
         let names = self.names.as_ref()?;
         let mut elements = Elements::of(bytes).ok()?;
-        let (mut slots, mut missing) = (self.last.iter_mut(), names.count());
+        let mut slots = self.last.iter_mut();
+        let mut missing = names.count();
         while missing > 0
             && let Some(element) = elements.take().ok()?
         {
@@ -85,7 +86,8 @@ fn set_fields(document: &mut Document, bytes: &[u8], level: usize) -> Option<()>
 }
 
 fn set_elements(array: &mut Vec<Bson>, bytes: &[u8], level: usize) -> Option<()> {
-    let (mut elements, mut length) = (Elements::of(bytes).ok()?, 0);
+    let mut elements = Elements::of(bytes).ok()?;
+    let mut length = 0;
     while let Some(element) = elements.take().ok()? {
         if array.len() == length {
             // The copy of a document has its names hashed already.

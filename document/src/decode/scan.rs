@@ -31,7 +31,8 @@ pub(crate) fn scan(bytes: &[u8], max_nesting: usize) -> Result<usize, DocumentEr
             levels.pop();
             continue;
         }
-        let (limit, is_array) = (level.end - 1, level.is_array);
+        let limit = level.end - 1;
+        let is_array = level.is_array;
         cursor.text_to_nul(limit)?;
         if !is_array {
             fields += 1;

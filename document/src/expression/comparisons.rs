@@ -92,7 +92,8 @@ fn constant(node: &Node, variables: &Variables) -> Option<Bson> {
     if !matches!(node, Node::Constant(_) | Node::Now | Node::Path(Root::Variable(_), _)) {
         return None;
     }
-    let (document, meter) = (Document::new(), Meter::new(variables));
+    let document = Document::new();
+    let meter = Meter::new(variables);
     let value = node.evaluate(&Environment::new(&document, variables, &meter)).ok()?;
     Some(value.map_or(Bson::Undefined, Cow::into_owned))
 }

@@ -43,7 +43,8 @@ pub(super) fn steps(expression: &Bson, document: &Document) -> usize {
         }
     };
     // Between an insufficient and a sufficient number of steps.
-    let (mut less, mut enough) = (0, 1 << 30);
+    let mut less = 0;
+    let mut enough = 1 << 30;
     while enough - less > 1 {
         let middle = less + (enough - less) / 2;
         if is_enough(middle) { enough = middle } else { less = middle }

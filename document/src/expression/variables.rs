@@ -115,7 +115,8 @@ impl Variables {
     /// an expression that reads a document, since there is none yet.
     pub fn define(&self, definitions: &Document) -> Result<Self, DocumentError> {
         let mut variables = self.clone();
-        let (document, meter) = (Document::new(), Meter::new(self));
+        let document = Document::new();
+        let meter = Meter::new(self);
         for (name, expression) in definitions {
             Self::check_name(name)?;
             let expression = Expression::parse_without_document(expression, &variables)?;

@@ -108,7 +108,8 @@ fn merge(operator: &str, positions: &[Bson]) -> Result<Vec<(u32, u8)>, DocumentE
     sorted.sort_unstable();
     let mut bytes: Vec<(u32, u8)> = Vec::new();
     for position in sorted {
-        let (index, bit) = (position / 8, 1 << (position % 8));
+        let index = position / 8;
+        let bit = 1 << (position % 8);
         match bytes.last_mut() {
             Some((last, mask)) if *last == index => *mask |= bit,
             _ => bytes.push((index, bit)),

@@ -55,7 +55,8 @@ impl Filter {
 
     /// Its required conditions in their order, also from nested `$and`s.
     pub(super) fn conjuncts(&self) -> Vec<&Condition> {
-        let (mut found, mut open) = (Vec::new(), vec![&*self.root]);
+        let mut found = Vec::new();
+        let mut open = vec![&*self.root];
         while let Some(condition) = open.pop() {
             match condition {
                 Condition::And(parts) => open.extend(parts.iter().rev()),
@@ -280,7 +281,8 @@ fn compared(comparison: Comparison, operand: &Bson, collation: &Collation) -> Va
         return Values::within(Intervals::of_class(class));
     };
     // MinKey and MaxKey compare with all classes, the others only with their own.
-    let (mut start, mut end) = (Edge::start_of(class), Edge::end_of(class));
+    let mut start = Edge::start_of(class);
+    let mut end = Edge::end_of(class);
     if matches!(operand, Bson::MinKey | Bson::MaxKey) {
         (start, end) = (Edge::start_of(TypeClass::MinKey), Edge::end_of(TypeClass::MaxKey));
     }
@@ -346,7 +348,8 @@ fn following(mut prefix: String) -> Option<String> {
 
 /// The type classes. A class is exact if all its types are listed.
 fn typed(types: TypeSet) -> Values {
-    let (mut exact, mut exact_but_symbols) = (true, true);
+    let mut exact = true;
+    let mut exact_but_symbols = true;
     let mut classes = Vec::new();
     for class in TypeClass::ALL {
         let samples = one_of_each_type().into_iter().filter(|value| TypeClass::of(value) == class);

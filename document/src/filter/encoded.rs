@@ -332,7 +332,8 @@ mod tests {
     fn a_read_tests_a_long_array_after_plain_fields_and_before_expressions() {
         let document = doc! {"long": Vec::from_iter(0..1000), "plain": 0}.to_vec().unwrap();
         let steps = |text| {
-            let (filter, before) = (Filter::parse(&text).unwrap().cheapest_first(), steps_taken());
+            let filter = Filter::parse(&text).unwrap().cheapest_first();
+            let before = steps_taken();
             assert_eq!(filter.matches_encoded(&document), Ok(false));
             steps_taken() - before
         };

@@ -193,7 +193,8 @@ impl Parser<'_> {
             Bson::RegularExpression(regex) => regex,
             _ => return Err(DocumentError::bad_value("$regex has to be a string")),
         };
-        let (text, own_options) = (regex.pattern.as_str(), regex.options.as_str());
+        let text = regex.pattern.as_str();
+        let own_options = regex.options.as_str();
         let options_first = operators
             .keys()
             .find(|name| matches!(name.as_str(), "$regex" | "$options"))

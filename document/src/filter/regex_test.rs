@@ -37,8 +37,8 @@ impl RegexTest {
 
     /// The stored regular expression that passes.
     pub(super) fn value(&self) -> Option<Bson> {
-        let (pattern, options) =
-            (self.text.as_str().try_into().ok()?, self.options.as_str().try_into().ok()?);
+        let pattern = self.text.as_str().try_into().ok()?;
+        let options = self.options.as_str().try_into().ok()?;
         Some(Bson::RegularExpression(Regex { pattern, options }))
     }
 

@@ -119,7 +119,8 @@ impl ScanFilter {
 fn fixed_cost(condition: &Condition, document: &[u8]) -> Option<u64> {
     let mut names = Vec::from_iter(paths_of(condition)?.iter().map(|path| first_name(path.text())));
     names.truncate(MAX_CONDITIONS);
-    let (mut fields, mut passed) = (Elements::of(document).ok()?, 0);
+    let mut fields = Elements::of(document).ok()?;
+    let mut passed = 0;
     while !names.is_empty()
         && let Some(field) = fields.take().ok()?
     {
@@ -179,7 +180,8 @@ mod tests {
 
     #[test]
     fn learning_changes_no_result() {
-        let (mut random, mut reordered) = (seeded(), 0);
+        let mut random = seeded();
+        let mut reordered = 0;
         let variables = std::sync::Arc::new(crate::Variables::default().with_small_thresholds());
         for _ in 0..2000 {
             let pool: Vec<Bson> = (0..4).map(|_| random_value(&mut random, 2)).collect();
@@ -189,8 +191,8 @@ mod tests {
                 let mut document = random_document(&mut random, 2);
                 document.insert("a", value);
                 let bytes = document.to_vec().unwrap();
-                let (found, expected) =
-                    (filter.matches_encoded(&bytes), filter.initial.matches_encoded(&bytes));
+                let found = filter.matches_encoded(&bytes);
+                let expected = filter.initial.matches_encoded(&bytes);
                 assert!(expected.is_err() || found == expected, "{text} and {document}");
             }
             reordered += usize::from(!std::sync::Arc::ptr_eq(

@@ -51,8 +51,10 @@ pub(super) fn of_cap(center: Point, radius: f64) -> Vec<CellId> {
         return of_region(std::iter::empty, |_| true, QUERY_SIDE);
     }
     // The octagon around it, in the plane that touches the sphere at the center.
-    let (east, reach) = (ortho(center).0, pxfm::f_tan(radius + PADDING));
-    let (north, short) = (center.0.cross(east), std::f64::consts::SQRT_2 - 1.0);
+    let east = ortho(center).0;
+    let reach = pxfm::f_tan(radius + PADDING);
+    let north = center.0.cross(east);
+    let short = std::f64::consts::SQRT_2 - 1.0;
     let half = [(1.0, short), (short, 1.0), (-short, 1.0), (-1.0, short)];
     let corners = [reach, -reach]
         .map(|reach| half.map(|(x, y)| Point(center.0 + (east * x + north * y) * reach).normalize()));
@@ -84,7 +86,8 @@ fn of_region<E: Iterator<Item = (Point, Point)>>(
 
 /// The smallest cells of which `side` by `side` cover the `points` of a face, whose coordinates run from 0 to 1.
 fn grid(face: Face, points: impl Iterator<Item = [f64; 2]>, side: i32) -> Vec<CellId> {
-    let (mut low, mut high) = ([i32::MAX; 2], [0; 2]);
+    let mut low = [i32::MAX; 2];
+    let mut high = [0; 2];
     for point in points {
         for axis in 0..2 {
             low[axis] = low[axis].min(leaf(point[axis] - PADDING));

@@ -51,7 +51,8 @@ struct Corner {
 
 impl Corner {
     fn of_ring((ring, vertices): (usize, &Loop)) -> impl Iterator<Item = Self> {
-        let (vertices, count) = (vertices.vertices(), vertices.num_vertices());
+        let count = vertices.num_vertices();
+        let vertices = vertices.vertices();
         (0..count).map(move |index| Self {
             ring,
             at: vertices[index],
@@ -64,7 +65,8 @@ impl Corner {
 /// For the corners at one vertex.
 fn only_touch(corners: &[Corner]) -> bool {
     let touch = |a: &Corner, b: &Corner| {
-        let ([a0, a2], [b0, b2]) = (a.neighbours, b.neighbours);
+        let [a0, a2] = a.neighbours;
+        let [b0, b2] = b.neighbours;
         let overlaps = |from, to| wedge_relation(a0, a.at, a2, from, to) == WedgeRel::ProperlyOverlaps;
         a.ring != b.ring
             && !a.neighbours.iter().any(|point| b.neighbours.contains(point))
@@ -84,7 +86,8 @@ struct Sweep {
 impl Sweep {
     /// Passes the vertex of `corners`. Returns false if edges cross.
     fn pass(&mut self, corners: &[Corner]) -> bool {
-        let (pole, at) = (self.pole, corners[0].at);
+        let pole = self.pole;
+        let at = corners[0].at;
         let others = |side| {
             let all = corners.iter().flat_map(|corner| corner.neighbours);
             all.filter(move |other| is_left(pole, at, *other) == side)
@@ -171,7 +174,8 @@ mod tests {
 
     #[test]
     fn it_agrees_with_s2_on_rings_that_share_vertices_and_great_circles() {
-        let (mut rng, mut valid) = (rand_chacha::ChaCha8Rng::seed_from_u64(1), 0);
+        let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+        let mut valid = 0;
         for case in 0..6_000 {
             // The larger grids have the poles and the date line, and rings around the sweep's pole.
             let (step, reach) = [(1.0, 2), (1.0, 40), (30.0, 3), (45.0, 2)][case % 4];

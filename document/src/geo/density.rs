@@ -53,7 +53,8 @@ fn meets([a, b]: &Segment, center: [f64; 2], reach: f64) -> bool {
     let spans = |axis: usize| {
         a[axis].min(b[axis]) <= center[axis] + reach && a[axis].max(b[axis]) >= center[axis] - reach
     };
-    let (du, dv) = (b[0] - a[0], b[1] - a[1]);
+    let du = b[0] - a[0];
+    let dv = b[1] - a[1];
     spans(0)
         && spans(1)
         && (du * (center[1] - a[1]) - dv * (center[0] - a[0])).abs() <= reach * (du.abs() + dv.abs())
@@ -73,8 +74,8 @@ mod tests {
     fn a_coast_or_a_star_takes_a_few_entries_for_each_edge_and_a_fine_comb_is_refused() {
         for (outer, inner) in [(10.0, 9.999), (10.0, 0.1)] {
             let round = (0..20_000).map(|index| {
-                let (angle, radius) =
-                    (f64::from(index) * std::f64::consts::TAU / 20_000.0, [outer, inner][index as usize % 2]);
+                let angle = f64::from(index) * std::f64::consts::TAU / 20_000.0;
+                let radius = [outer, inner][index as usize % 2];
                 (radius * pxfm::f_cos(angle), radius * pxfm::f_sin(angle))
             });
             assert!(entries(round).is_some_and(|entries| entries < 10 * 20_000), "{inner}");

@@ -69,7 +69,8 @@ impl Reader {
     /// Returns the position of a `Point`.
     fn object(&mut self, object: &Document, is_outermost: bool) -> Result<Option<Position>, Invalid> {
         let field = |name| object.get(name).unwrap_or(&Bson::Null);
-        let (kind, coordinates) = (field("type").as_str().unwrap_or_default(), field("coordinates"));
+        let kind = field("type").as_str().unwrap_or_default();
+        let coordinates = field("coordinates");
         let crs = object
             .get("crs")
             .map(|crs| crs.as_document()?.get_document("properties").ok()?.get_str("name").ok());

@@ -49,8 +49,8 @@ impl Near {
             return Err(invalid("its type must be Point"));
         }
         let coordinates = point.as_document().and_then(|object| object.get("coordinates"));
-        let (center, is_geojson) =
-            (Position::parse(coordinates.unwrap_or(point)).map_err(invalid)?, coordinates.is_some());
+        let center = Position::parse(coordinates.unwrap_or(point)).map_err(invalid)?;
+        let is_geojson = coordinates.is_some();
         let direction =
             (is_spherical || is_geojson).then(|| center.on_sphere()).transpose().map_err(invalid)?;
         Ok(Self {

@@ -28,7 +28,8 @@ impl Overlap {
 
     /// Of `shape` relative to `polygon`.
     pub(super) fn of(shape: &Shape, polygon: &Polygon) -> Self {
-        let (mut overlap, mut touches) = (Self::default(), false);
+        let mut overlap = Self::default();
+        let mut touches = false;
         let mut add =
             |is_inside: bool| *(if is_inside { &mut overlap.inside } else { &mut overlap.outside }) = true;
         for edge in shape.edges().filter(|(a, b)| a != b) {
@@ -74,11 +75,14 @@ fn pieces((a, b): (Point, Point), polygon: &Polygon, touches: &mut bool) -> Opti
     memory::check().ok()?;
     let index = polygon.shape_index();
     let boundary = index.shape(0)?;
-    let (mut cuts, mut touching) = (vec![a, b], Vec::new());
+    let mut cuts = vec![a, b];
+    let mut touching = Vec::new();
     let candidates = CrossingEdgeQuery::new(index).candidates(a, b, boundary, 0);
     work::count(candidates.len());
     for edge in candidates.into_iter().map(|number| boundary.edge(number as usize)) {
-        let (c, d, known) = (edge.v0, edge.v1, cuts.len());
+        let c = edge.v0;
+        let d = edge.v1;
+        let known = cuts.len();
         cuts.extend([c, d].into_iter().filter(|vertex| lies_on(*vertex, a, b)));
         if cuts.len() > known || lies_on(a, c, d) || lies_on(b, c, d) {
             touching.push((c, d));

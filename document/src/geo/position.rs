@@ -46,8 +46,8 @@ impl Position {
 
     /// The same for any angles.
     pub(super) fn direction(self) -> Point {
-        let ((sin_x, cos_x), (sin_y, cos_y)) =
-            (pxfm::f_sincos(self.x.to_radians()), pxfm::f_sincos(self.y.to_radians()));
+        let (sin_x, cos_x) = pxfm::f_sincos(self.x.to_radians());
+        let (sin_y, cos_y) = pxfm::f_sincos(self.y.to_radians());
         Point(Vector::new(cos_x * cos_y, sin_x * cos_y, sin_y))
     }
 

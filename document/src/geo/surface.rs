@@ -97,8 +97,8 @@ impl Surface {
         let (middle, reach) = match self {
             Self::Sphere => {
                 // A cell's diagonal is below 2.44 radians at level 0, and halves with each level.
-                let (from, reach) =
-                    (direction.unwrap_or_else(|| center.direction()), 2.44 * CellId::size_st(cell.level()));
+                let from = direction.unwrap_or_else(|| center.direction());
+                let reach = 2.44 * CellId::size_st(cell.level());
                 let middle = angle(from, cell.to_point());
                 if !cell.is_leaf() {
                     let chord = Cell::from_cell_id(cell).distance_to_point(from).length2();
@@ -109,7 +109,8 @@ impl Surface {
                 (middle, reach)
             }
             Self::Plane { min, max } => {
-                let (at, side) = (cell.center_st(), CellId::size_st(cell.level()) * (max - min));
+                let at = cell.center_st();
+                let side = CellId::size_st(cell.level()) * (max - min);
                 let at = Position { x: min + at.x * (max - min), y: min + at.y * (max - min) };
                 // Just above half a diagonal.
                 let reach = 0.71 * side;

@@ -19,12 +19,12 @@ impl IndexSpec {
     ) -> Result<IndexEntries, DocumentError> {
         let single = |fields| self.single_key(fields, document, ErrorCode::CannotBuildIndexKeys.number());
         let position = self.fields.len() - 1;
-        let (prefix, suffix) = (single(&self.fields[..position])?, single(suffix)?);
+        let prefix = single(&self.fields[..position])?;
+        let suffix = single(suffix)?;
         let value = if self.unique { suffix } else { Vec::new() };
-        let (mut entries, mut bytes) = (
-            IndexEntries { value, multikey: multikey::met_array(0, position), ..IndexEntries::default() },
-            0,
-        );
+        let mut entries =
+            IndexEntries { value, multikey: multikey::met_array(0, position), ..IndexEntries::default() };
+        let mut bytes = 0;
         // Keys have the order of their terms.
         for (term, score) in text.scores(document)? {
             let key = encode_key(&Bson::String(term.into_owned()))?;
@@ -42,10 +42,11 @@ impl IndexSpec {
         surface: Surface,
         document: &Document,
     ) -> Result<IndexEntries, DocumentError> {
-        let (mut entries, mut has_geometry) =
-            (IndexEntries { keys: vec![Vec::new()], ..IndexEntries::default() }, false);
+        let mut entries = IndexEntries { keys: vec![Vec::new()], ..IndexEntries::default() };
+        let mut has_geometry = false;
         for (position, field) in self.fields.iter().enumerate() {
-            let (mut parts, fields) = (Vec::new(), std::slice::from_ref(field));
+            let mut parts = Vec::new();
+            let fields = std::slice::from_ref(field);
             let has_many = if field.kind == FieldKind::Cell {
                 let cells = surface.cells(document, &field.path, self.key_version)?;
                 has_geometry |= !cells.is_empty();
@@ -86,9 +87,10 @@ impl IndexSpec {
     ) -> Result<IndexEntries, DocumentError> {
         let (before, rest) = self.fields.split_at(self.derived_position());
         let (own, after) = rest.split_at(2);
-        let (prefix, suffix) =
-            (self.single_key(before, document, 7246301)?, self.single_key(after, document, 7246301)?);
-        let (mut keys, mut bytes) = (Vec::new(), 0);
+        let prefix = self.single_key(before, document, 7246301)?;
+        let suffix = self.single_key(after, document, 7246301)?;
+        let mut keys = Vec::new();
+        let mut bytes = 0;
         let multikey = wildcard.visit(document, &mut String::new(), &mut |path, value| {
             // The path ignores the collation.
             let key =

@@ -59,10 +59,12 @@ impl IndexSpec {
         let key = &mut keys[0];
         key.clear();
         id.write_key(Collation::SIMPLE, key)?;
-        let (mut key_suffices, mut has_value) = (is_told_by(id, key)?, false);
+        let mut key_suffices = is_told_by(id, key)?;
+        let mut has_value = false;
         key.clear();
         for field in &self.fields {
-            let (found, start) = (value_at(root, field)?, key.len());
+            let found = value_at(root, field)?;
+            let start = key.len();
             let is_supported = found.is_missing() || is_short_scalar(found) || self.holds_documents;
             if !is_supported || field.kind == FieldKind::Hashed {
                 return Err(Declined);
@@ -94,7 +96,8 @@ impl IndexSpec {
         depth: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), Declined> {
-        let (mut elements, mut writer) = (Elements::of(document)?, Writer::new(out));
+        let mut elements = Elements::of(document)?;
+        let mut writer = Writer::new(out);
         while let Some(element) = elements.take()? {
             let passes = |field: &IndexField| {
                 field
@@ -173,7 +176,9 @@ mod tests {
 
     #[test]
     fn entries_are_those_of_the_decoded_document() {
-        let (mut random, mut entries, mut id) = (seeded(), IndexEntries::default(), Vec::new());
+        let mut random = seeded();
+        let mut entries = IndexEntries::default();
+        let mut id = Vec::new();
         for specification in [
             doc! {"key": {"a": 1}},
             doc! {"key": {"a": -1, "b.c": 1, "b.0": -1}},

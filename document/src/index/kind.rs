@@ -79,7 +79,8 @@ impl Keys {
     }
 
     fn read_text(&mut self, pattern: &Document) -> Result<(), DocumentError> {
-        let (mut paths, mut suffix) = (Vec::new(), Vec::new());
+        let mut paths = Vec::new();
+        let mut suffix = Vec::new();
         self.pattern = text_pattern(pattern);
         for (name, value) in pattern.iter().filter(|(name, _)| *name != "_ftsx") {
             match (value, Number::of(value).and_then(Number::to_integer)) {
@@ -130,7 +131,8 @@ impl Keys {
             self.kind = IndexKind::Geo(Surface::Sphere);
             return Ok(());
         }
-        let (min, max) = (number("min", -180.0)?, number("max", 180.0)?);
+        let min = number("min", -180.0)?;
+        let max = number("max", 180.0)?;
         if !(1.0..=32.0).contains(&number("bits", 26.0)?) || !(max - min).is_normal() || min > max {
             return Err(DocumentError::invalid_options(
                 "a 2d index needs 'min' below 'max', and from 1 to 32 'bits'",

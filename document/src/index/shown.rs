@@ -211,7 +211,8 @@ mod tests {
             doc! {"a": "hashed"},
         ]
         .map(|key| IndexSpec::parse(&doc! {"key": key}).unwrap());
-        let (mut plain, mut ignored) = (0, 0);
+        let mut plain = 0;
+        let mut ignored = 0;
         for id in 0..5000 {
             let mut value = || random_value(&mut random, 1);
             let before = doc! {"_id": id, "a": value(), "b": {"c": value()}, "d": value()};

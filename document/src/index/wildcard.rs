@@ -118,7 +118,8 @@ impl Wildcard {
         path: &mut String,
         emit: &mut Emit<'_>,
     ) -> Result<u64, DocumentError> {
-        let (length, mut multikey) = (path.len(), 0);
+        let length = path.len();
+        let mut multikey = 0;
         // No filter can reach a name with a dot.
         for (name, value) in document.iter().filter(|(name, _)| !name.contains('.')) {
             path.truncate(length);
@@ -126,16 +127,14 @@ impl Wildcard {
             if !self.enters(path) {
                 continue;
             }
-            let (is_covered, values) = (
-                self.covers(path),
-                match value {
-                    Bson::Array(elements) => {
-                        multikey |= bit(path);
-                        if elements.is_empty() { &[Bson::Undefined] } else { &elements[..] }
-                    }
-                    single => std::slice::from_ref(single),
-                },
-            );
+            let is_covered = self.covers(path);
+            let values = match value {
+                Bson::Array(elements) => {
+                    multikey |= bit(path);
+                    if elements.is_empty() { &[Bson::Undefined] } else { &elements[..] }
+                }
+                single => std::slice::from_ref(single),
+            };
             for value in values {
                 if is_covered {
                     emit(

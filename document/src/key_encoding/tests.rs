@@ -127,7 +127,8 @@ fn keys_in_a_row_sort_field_by_field() {
 fn keys_are_read_back() {
     let mut random = seeded();
     for round in 0..5_000 {
-        let (first, second) = (random_value(&mut random, round % 3), random_value(&mut random, round % 3));
+        let first = random_value(&mut random, round % 3);
+        let second = random_value(&mut random, round % 3);
         let key = encode_key(&first).unwrap();
         let complemented: Vec<u8> = key.iter().map(|byte| !byte).collect();
         let rest = encode_key(&second).unwrap();

@@ -116,7 +116,9 @@ mod tests {
 
     #[test]
     fn products_quotients_and_remainders_take_the_widest_type() {
-        let (int, long, double) = (Bson::Int32, Bson::Int64, Bson::Double);
+        let int = Bson::Int32;
+        let long = Bson::Int64;
+        let double = Bson::Double;
         assert_eq!(multiply(&int(1 << 20), &int(1 << 20)), Some(long(1 << 40)));
         assert_eq!(multiply(&long(i64::MAX), &int(2)), None);
         assert_eq!(multiply(&int(3), &decimal("0.10")), Some(decimal("0.30")));

@@ -83,11 +83,13 @@ mod tests {
     fn is_the_exact_sum_rounded_once() {
         let mut random = seeded();
         for _ in 0..2_000 {
-            let (mut total, mut exact) = (DecimalSum::default(), IBig::ZERO);
+            let mut total = DecimalSum::default();
+            let mut exact = IBig::ZERO;
             for _ in 0..random.random_range(1..20) {
                 let digits = random.random_range(1..=34);
                 let coefficient = random.random_range(0..10u128.pow(digits));
-                let (negative, exponent) = (random.random(), random.random_range(0..30));
+                let negative = random.random();
+                let exponent = random.random_range(0..30);
                 total.add(Decimal::Finite { negative, coefficient, exponent });
                 let sign = if negative { Sign::Negative } else { Sign::Positive };
                 exact += IBig::from_parts(sign, coefficient.into()) * power_of_ten(exponent.unsigned_abs());

@@ -188,7 +188,8 @@ mod tests {
 
     #[test]
     fn totals_and_averages() {
-        let (max, long) = (Bson::Int32(i32::MAX), Bson::Int64);
+        let max = Bson::Int32(i32::MAX);
+        let long = Bson::Int64;
         let cases = [
             (vec![], Bson::Int32(0), None),
             (vec![bson!("a"), bson!(null)], Bson::Int32(0), None),

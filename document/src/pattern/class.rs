@@ -46,7 +46,9 @@ pub(super) fn class(
 ) -> Result<Class, DocumentError> {
     let negated = scanner.eat("^");
     let items = items(scanner, unicode, ignore_case)?;
-    let (mut ranges, mut sets, mut states) = (Vec::new(), String::new(), 1);
+    let mut ranges = Vec::new();
+    let mut sets = String::new();
+    let mut states = 1;
     let mut index = 0;
     while let Some(item) = items.get(index) {
         index += 1;

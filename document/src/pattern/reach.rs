@@ -90,7 +90,8 @@ impl<'p> Reach<'p> {
 
     /// Bytes of the states created since the last call.
     fn newly_built(&mut self) -> usize {
-        let (built, clears) = (self.cache.memory_usage(), self.cache.clear_count());
+        let built = self.cache.memory_usage();
+        let clears = self.cache.clear_count();
         let newly_built = match clears - self.clears {
             0 => built - self.built,
             times => times * MAX_COMPILED_PATTERN_BYTES + built,

@@ -83,7 +83,8 @@ impl Sequence {
     ) -> Result<Option<Range<usize>>, DocumentError> {
         // Bit n: the last n + 1 characters match the start of the pattern. Without the words of zeros at its end.
         let mut states: Vec<u64> = Vec::new();
-        let (mut known, mut work) = (BTreeMap::new(), 0);
+        let mut known = BTreeMap::new();
+        let mut work = 0;
         let last = self.length - 1;
         for (offset, character) in text[from..].char_indices() {
             let mut carry = u64::from(!self.at_start || from + offset == 0);
@@ -148,7 +149,8 @@ mod tests {
             let mut pick = |parts: &[&str], count| -> String {
                 (0..count).map(|_| *parts.choose(&mut random).unwrap()).collect()
             };
-            let (start, end) = (pick(&["", "", "^"], 1), pick(&["", "", "$"], 1));
+            let start = pick(&["", "", "^"], 1);
+            let end = pick(&["", "", "$"], 1);
             let pattern = format!("{start}{}{end}", pick(&["é", "[aé]", "[aé]", "(?i:É)", "."], length));
             let text = pick(&[["é"; 60].as_slice(), &["a", "b"]].concat(), 300);
             let expected = regex::Regex::new(&pattern).unwrap().find(&text).map(|found| found.range());

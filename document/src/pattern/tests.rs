@@ -331,6 +331,7 @@ fn groups_cost_more() {
         assert_eq!(found.unwrap().unwrap().text.len(), text.len());
         steps.get()
     };
-    let (without, with) = (steps("(?:a{100})*"), steps("(a{100})*"));
+    let without = steps("(?:a{100})*");
+    let with = steps("(a{100})*");
     assert!(with > 2 * without, "{with} and {without}");
 }

@@ -122,7 +122,8 @@ impl<H: Host> Execution<H> {
         };
         match feed {
             Feed::Rows(rows, preparation) => {
-                let (mut needed, at) = (Vec::new(), preparation.stages.len());
+                let mut needed = Vec::new();
+                let at = preparation.stages.len();
                 H::lend(rows, preparation, |lent| match (lent, &preparation.fields) {
                     (Lent::Prepared([]), _) => Ok(true),
                     (Lent::Prepared(row), _) => match preparation.split_keyed(row).zip(chain.sink(at)) {

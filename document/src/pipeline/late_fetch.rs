@@ -87,7 +87,8 @@ impl LateFetch {
     }
 
     fn late_bytes(&self, document: &[u8]) -> Result<usize, DocumentError> {
-        let (mut elements, mut bytes) = (Elements::of(document)?, 0);
+        let mut elements = Elements::of(document)?;
+        let mut bytes = 0;
         while let Some(element) = elements.take()? {
             bytes += if self.is_late(element.name) { element.whole.len() } else { 0 };
         }

@@ -128,7 +128,8 @@ mod tests {
     #[test]
     fn whoever_has_its_share_gives_way() {
         let memory = Memory::new(ExecutionOptions { memory_bytes: 100, allow_disk_use: true }, 2);
-        let (mut a, mut b) = (memory.reserve(), memory.reserve());
+        let mut a = memory.reserve();
+        let mut b = memory.reserve();
         a.add(100);
         assert!(!a.must_spill("$sort").unwrap(), "the limit itself is free to use");
         b.add(49);

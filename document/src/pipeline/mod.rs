@@ -376,7 +376,9 @@ impl Pipeline {
     ) -> Result<Execution<H>, H::Error> {
         let variables = &context.variables;
         let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(self.stages.len() + 1);
-        let (mut reads_all, mut done, mut late) = (false, 0, None);
+        let mut reads_all = false;
+        let mut done = 0;
+        let mut late = None;
         let feed = match &self.source {
             Source::Collection => {
                 let mut leading = self.leading_for(variables)?;

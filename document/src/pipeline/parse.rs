@@ -140,7 +140,8 @@ fn is_source(name: &str) -> bool {
 fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> Result<(), DocumentError> {
     let writes = matches!(name, "$out" | "$merge");
     let begins = is_source(name);
-    let (streams, splits) = (name == "$changeStream", name == "$changeStreamSplitLargeEvent");
+    let streams = name == "$changeStream";
+    let splits = name == "$changeStreamSplitLargeEvent";
     let wrong = |code, text: String| Err(DocumentError::location(code, text));
     match place {
         PipelineKind::Facet

@@ -113,7 +113,8 @@ mod tests {
             place.set(&mut document, 1.into());
             assert_eq!(document, after, "{before}");
             assert_eq!(place.get(&document), Some(&Bson::Int32(1)));
-            let (mut set, mut removed) = (Vec::new(), Vec::new());
+            let mut set = Vec::new();
+            let mut removed = Vec::new();
             place.write(&before.to_vec().unwrap(), RawValue::Int32(1), &mut set).unwrap();
             assert_eq!(set, after.to_vec().unwrap());
             place.write(&set, RawValue::Missing, &mut removed).unwrap();

@@ -35,7 +35,8 @@ impl<'c> Access<'c> {
     /// The keys of `index` that matches of `conjunction` can have; all if there are no bounds.
     pub(super) fn new(conjunction: &Conjunction<'c>, index: Indexed<'c>) -> Self {
         let mut bounds: Vec<Bound<'c>> = Vec::new();
-        let (mut combinations, mut bytes) = (1, 0);
+        let mut combinations = 1;
+        let mut bytes = 0;
         for (position, field) in index.fields().iter().enumerate() {
             let bound = match field.is_derived() {
                 true => index.derived_keys(conjunction, position).map(Bound::derived),
@@ -44,7 +45,8 @@ impl<'c> Access<'c> {
                 }
             };
             let Some(bound) = bound else { break };
-            let (is_points, count) = (bound.keys.is_points, bound.keys.intervals.len());
+            let is_points = bound.keys.is_points;
+            let count = bound.keys.intervals.len();
             if bound.keys.intervals.is_full()
                 || !(field.is_derived() || index.shares(&bound.keys.intervals))
                 || (field.kind == FieldKind::Hashed && !is_points)

@@ -109,7 +109,8 @@ impl Choice<'_> {
     pub(super) fn cost(&self, request: &PlanRequest<'_>, conjunction: &Conjunction<'_>, looks: bool) -> f64 {
         let documents = request.documents as f64;
         let fetch = if self.is_covered(request) { 0.0 } else { FETCH };
-        let (mut rows, mut cost) = (0.0, 0.0);
+        let mut rows = 0.0;
+        let mut cost = 0.0;
         for (access, _) in &self.accesses {
             let found = match request.count_keys.filter(|_| looks) {
                 Some(_) => looked_up(access, request),

@@ -169,7 +169,8 @@ fn sources<'c>(
     candidates: &[IndexCandidate<'c>],
     partials: &'c [Option<Clause>],
 ) -> Result<Vec<Indexed<'c>>, DocumentError> {
-    let (asked, has_insertion_order) = (request.filter.collation(), request.has_insertion_order);
+    let asked = request.filter.collation();
+    let has_insertion_order = request.has_insertion_order;
     let collection = Indexed {
         source: Source::Collection,
         spec: IndexSpec::shared_id_index(),

@@ -26,7 +26,8 @@ pub(super) struct Jumps {
 impl Jumps {
     /// Those of the first field behind the bounds of `access` that has any.
     pub(super) fn new<'c>(access: &Access<'c>, conjunction: &Conjunction<'c>) -> Option<Self> {
-        let (index, fields) = (access.index, access.index.fields());
+        let index = access.index;
+        let fields = access.index.fields();
         let is_plain =
             |position: &usize| !index.has_array(*position) && fields[*position].kind != FieldKind::Hashed;
         (access.bounds.len().max(1)..fields.len()).filter(is_plain).find_map(|position| {

@@ -206,7 +206,8 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             }
         }
         let Some(mut open) = self.open.pop() else { return Ok(None) };
-        let (scan, entry) = (open.scan, open.head.take());
+        let scan = open.scan;
+        let entry = open.head.take();
         match open.advance(&self.plan.scans) {
             Ok(true) => self.enqueue(open),
             Ok(false) => {}

@@ -59,7 +59,8 @@ impl Plan {
 
     /// The plan that tests the documents in these ranges of record keys, which ascend.
     pub fn of_records(ranges: Vec<KeyRange>) -> Self {
-        let (source, direction) = (Source::Collection, Direction::Forward);
+        let source = Source::Collection;
+        let direction = Direction::Forward;
         let scan = Scan { source, ranges, direction, fixed: 0, entry_filter: None, jumps: None };
         Self { scans: vec![scan], filters: true, ..Self::nothing() }
     }
@@ -68,7 +69,8 @@ impl Plan {
         let wants_order = request.sort.is_some_and(|sort| !sort.is_empty());
         let is_ordered = wants_order && choice.is_ordered();
         let covered = choice.is_covered(request);
-        let (mut scans, mut bounds) = (Vec::new(), Vec::new());
+        let mut scans = Vec::new();
+        let mut bounds = Vec::new();
         for (access, order) in &choice.accesses {
             let order = order.filter(|_| is_ordered);
             let source = access.index.source;

@@ -64,7 +64,8 @@ fn by_scores<'c>(
     let access = access.filter(is_usable).ok_or_else(|| {
         DocumentError::new(ErrorCode::NoQueryExecutionPlans, "$text can't use its index: that must not be hidden, and the filter needs one value for each field before the text, and its partial filter")
     })?;
-    let (terms, rest) = (ranges(&access, access.bounds.len()), request.filter.after_search());
+    let terms = ranges(&access, access.bounds.len());
+    let rest = request.filter.after_search();
     let rest_clause: Clause = rest.clause();
     let filters = !access.answers(&Conjunction::new(&rest_clause));
     let mut plan = Plan::new(Choice { accesses: vec![(access, None)] }, request);
@@ -91,7 +92,8 @@ fn by_distances<'c>(
     conjunction: &Conjunction<'c>,
     sources: &[Indexed<'c>],
 ) -> Option<Plan> {
-    let (near, finds_nearest) = (request.filter.near()?, request.sort.is_none_or(|sort| sort.is_empty()));
+    let near = request.filter.near()?;
+    let finds_nearest = request.sort.is_none_or(|sort| sort.is_empty());
     let usable = sources.iter().filter_map(|index| {
         let (path, _) = index
             .spec

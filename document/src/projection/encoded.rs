@@ -203,7 +203,8 @@ mod tests {
 
     #[test]
     fn the_result_is_that_of_the_decoded_document() {
-        let (mut random, mut copied) = (seeded(), 0);
+        let mut random = seeded();
+        let mut copied = 0;
         let any = Filter::parse(&doc! {}).unwrap();
         let shapes = |flag: i32| {
             [
@@ -241,7 +242,8 @@ mod tests {
 
     #[test]
     fn the_matched_element_is_that_of_the_decoded_document() {
-        let (mut random, mut copied) = (seeded(), 0);
+        let mut random = seeded();
+        let mut copied = 0;
         let projections =
             ["a.$", "b.$", "a.b.$"].map(|path| Projection::parse(&doc! {path: 1, "c": 1}).unwrap());
         for round in 0..20_000 {
@@ -253,7 +255,8 @@ mod tests {
                 doc! {"a": {"b": &pool}, "b": &pool[1..], "c": &pool},
             ];
             // Few random conditions select an element, so one that does stands beside them.
-            let (path, value) = (["a", "b", "a.b", "b.a"][round % 4], &pool[round % 3]);
+            let path = ["a", "b", "a.b", "b.a"][round % 4];
+            let value = &pool[round % 3];
             let selecting = if round % 5 == 0 {
                 doc! {"$elemMatch": {"$eq": value}}
             } else {

@@ -51,7 +51,8 @@ pub(super) fn cut(
 
 /// As [`cut`], for an encoded `row` that `filter` has found.
 pub(super) fn cut_encoded(row: &Row<'_>, path: &FieldPath, filter: &Filter) -> Result<Vec<u8>, Declined> {
-    let (mut array, mut names) = (RawValue::Document(row.bytes()), Vec::new());
+    let mut array = RawValue::Document(row.bytes());
+    let mut names = Vec::new();
     while !array.is_array() {
         let name = &path.components().get(names.len()).ok_or(Declined)?.name;
         array = array.field(name.as_bytes())?;

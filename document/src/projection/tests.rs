@@ -185,7 +185,8 @@ fn matched_elements() {
 #[test]
 fn the_matched_element_after_an_update() {
     let filter = doc! {"a": 5};
-    let (found, updated) = (doc! {"a": [1, 5, 5]}, doc! {"a": [1, 0, 5]});
+    let found = doc! {"a": [1, 5, 5]};
+    let updated = doc! {"a": [1, 0, 5]};
     for (rules, expected) in [(Rules::Feature5, 0), (Rules::Feature4, 5)] {
         let variables = Arc::new(Variables::default().with_rules(rules));
         let projection = Projection::parse_with(&doc! {"a.$": 1}, &variables).unwrap();

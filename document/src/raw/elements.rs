@@ -130,7 +130,8 @@ pub(crate) fn name_bit(name: &[u8]) -> u64 {
 /// The bytes before the first NUL, or all. It tests eight at once (Warren, "Hacker's Delight", 6-1).
 #[inline(always)]
 fn text_length(bytes: &[u8]) -> usize {
-    let (mut rest, mut passed) = (bytes, 0usize);
+    let mut rest = bytes;
+    let mut passed = 0usize;
     while let Some((word, after)) = rest.split_first_chunk() {
         let word = u64::from_le_bytes(*word);
         let zeros = word.wrapping_sub(0x0101_0101_0101_0101) & !word & 0x8080_8080_8080_8080;

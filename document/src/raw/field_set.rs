@@ -56,7 +56,9 @@ impl FieldSet {
     pub fn copy(&self, document: &[u8], out: &mut Vec<u8>) -> Result<(), DocumentError> {
         let mut elements = Elements::of(document)?;
         let mut writer = Writer::new(out);
-        let (mut missing, mut met, mut walked) = (self.count(), 0_u64, 0_usize);
+        let mut missing = self.count();
+        let mut met = 0_u64;
+        let mut walked = 0_usize;
         while missing > 0
             && let Some(element) = elements.take()?
         {

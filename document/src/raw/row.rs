@@ -114,7 +114,8 @@ impl<'a> Row<'a> {
     pub(crate) fn field(&self, name: &[u8]) -> Result<RawValue<'a>, Damaged> {
         let all = Elements::of(self.bytes)?.rest();
         let position = self.position.get();
-        let (mut earlier, mut later) = (Elements(&all[..position]), Elements(&all[position..]));
+        let mut earlier = Elements(&all[..position]);
+        let mut later = Elements(&all[position..]);
         // Both parts are searched in step, which the processor overlaps: each field must wait for the length of the one before.
         let (element, end) = loop {
             match later.take()? {

@@ -186,7 +186,8 @@ pub(crate) fn merge_fields(
     is_added: impl Fn(&[u8]) -> bool,
     out: &mut Vec<u8>,
 ) -> Result<(), DocumentError> {
-    let (mut own, mut others) = (Elements::of(changed)?, Elements::of(original)?);
+    let mut own = Elements::of(changed)?;
+    let mut others = Elements::of(original)?;
     let mut writer = Writer::new(out);
     while let Some(element) = others.take()? {
         let mut later = own;

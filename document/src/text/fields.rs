@@ -56,8 +56,8 @@ impl TextFields {
             Some(Bson::String(text)) => Ok(text.as_str()),
             Some(other) => Err(wrong_type(option, "a string", other)),
         };
-        let (name, language_field) =
-            (text("default_language", "english")?, text("language_override", "language")?);
+        let name = text("default_language", "english")?;
+        let language_field = text("language_override", "language")?;
         let language =
             Language::find(name).ok_or_else(|| refused("default_language is not supported: use 'none'"))?;
         if !is_name(language_field) || language_field.contains('.') {
@@ -91,7 +91,8 @@ impl TextFields {
         let mut scores = BTreeMap::new();
         for Text { text, language, weight } in self.texts(document)? {
             // Each occurrence counts half as much as the one before.
-            let (mut occurrences, mut all) = (BTreeMap::new(), 0.0);
+            let mut occurrences = BTreeMap::new();
+            let mut all = 0.0;
             for term in language.terms(text, Sensitivity::default()) {
                 let (count, last_share) = occurrences.entry(term).or_insert((0.0, 2.0));
                 (*count, *last_share, all) = (*count + 1.0, *last_share / 2.0, all + 1.0);

@@ -71,7 +71,8 @@ impl Language {
         text: &'t str,
         sensitivity: Sensitivity,
     ) -> impl Iterator<Item = Cow<'t, str>> {
-        let (stemmer, keeps_apostrophes) = (self.stems.map(Stemmer::create), self.code == "en");
+        let stemmer = self.stems.map(Stemmer::create);
+        let keeps_apostrophes = self.code == "en";
         let words =
             text.split(move |character| is_delimiter(character) && !(keeps_apostrophes && character == '\''));
         words.filter(|word| !word.is_empty()).filter_map(move |word| {

@@ -73,9 +73,13 @@ impl TextQuery {
 
     /// Splits it into terms and phrases. A minus after a space or a line break negates everything up to the next space.
     pub(crate) fn for_index(&self, fields: &Arc<TextFields>) -> Result<TextSearch, DocumentError> {
-        let (language, sensitivity) = (self.language.unwrap_or(fields.language), self.sensitivity);
-        let (mut terms, mut wanted, mut negated) = (BTreeSet::new(), Parts::default(), Parts::default());
-        let (mut is_negated, mut pieces) = (false, self.search.split('"').enumerate().peekable());
+        let language = self.language.unwrap_or(fields.language);
+        let sensitivity = self.sensitivity;
+        let mut terms = BTreeSet::new();
+        let mut wanted = Parts::default();
+        let mut negated = Parts::default();
+        let mut is_negated = false;
+        let mut pieces = self.search.split('"').enumerate().peekable();
         while let Some((number, piece)) = pieces.next() {
             let is_phrase = number % 2 == 1;
             if is_phrase && pieces.peek().is_some() {
@@ -123,7 +127,8 @@ impl TextSearch {
             let mut own = texts.iter().flat_map(|text| text.language.terms(text.text, sensitivity));
             !terms.is_empty() && own.any(|term| terms.contains(&*term))
         };
-        let (sensitivity, indexed) = (self.sensitivity, Sensitivity::default());
+        let sensitivity = self.sensitivity;
+        let indexed = Sensitivity::default();
         if !(has_term || has_any(&self.terms, indexed))
             || !(sensitivity == indexed || has_any(&self.wanted.terms, sensitivity))
             || has_any(&self.negated.terms, sensitivity)

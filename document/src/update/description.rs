@@ -78,7 +78,8 @@ impl<'a> Writer<'a> {
 
     /// Describes the change one step below the current path.
     fn within(&mut self, step: Step<'a>, delta: &Delta<'a>, value: Option<&Bson>) -> Option<()> {
-        let (length, was_ambiguous) = (self.path.len(), self.is_ambiguous);
+        let length = self.path.len();
+        let was_ambiguous = self.is_ambiguous;
         let is_nested = !self.steps.is_empty();
         if is_nested {
             self.path.push('.');

@@ -82,7 +82,10 @@ fn fields<'a>(old: &'a Document, new: impl Iterator<Item = (&'a String, &'a Bson
     let mut unpaired = Vec::new();
     let mut ended = Vec::new();
     let mut new_bytes = EMPTY_BYTES;
-    let (mut removed_bytes, mut replaced_bytes, mut inserted_bytes, mut nested_bytes) = (0, 0, 0, 0);
+    let mut removed_bytes = 0;
+    let mut replaced_bytes = 0;
+    let mut inserted_bytes = 0;
+    let mut nested_bytes = 0;
     for (name, old_value) in old {
         let Some((_, new_value)) = new.next_if(|(new_name, _)| *new_name == name) else {
             if new.peek().is_some() { &mut unpaired } else { &mut ended }.push(name.as_str());

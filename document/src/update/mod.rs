@@ -222,7 +222,8 @@ impl Update {
             replace(document, new).map(|new| (new, counts))
         };
         let matched;
-        let (mut delta, mut id_position) = (None, None);
+        let mut delta = None;
+        let mut id_position = None;
         let (updated, counts) = match &self.kind {
             Kind::Replacement(replacement) => replaced(replacement.clone())?,
             Kind::Pipeline(pipeline) => {

@@ -233,7 +233,9 @@ impl<'a> Walk<'a> {
         elements: &mut [Bson],
         nodes: &[&'a Node],
     ) -> Result<Option<Delta<'a>>, DocumentError> {
-        let (mut selected, mut changed, mut last) = (0usize, 0usize, None);
+        let mut selected = 0usize;
+        let mut changed = 0usize;
+        let mut last = None;
         let mut chosen: Vec<&'a Node> = Vec::new();
         for (index, element) in elements.iter_mut().enumerate() {
             chosen.clear();

@@ -46,7 +46,8 @@ fn function(line: &str) -> Option<String> {
 fn each_statement_names_tests_that_exist_where_it_says() {
     let text = std::fs::read_to_string(root().join("docs/aws-behaviour.md")).unwrap();
     let tests = tests();
-    let (mut inside, mut rows) = (false, 0);
+    let mut inside = false;
+    let mut rows = 0;
     for line in text.lines() {
         let cells: Vec<_> = line.trim().trim_matches('|').split('|').map(str::trim).collect();
         match cells[..] {

@@ -36,7 +36,9 @@ fn of(key: &AccessKey) -> Credentials {
 #[tokio::test]
 async fn a_member_lives_under_a_key_in_kms() {
     let emulator = Emulator::start();
-    let (home, away, gone) = (region("eu-central-1"), region("eu-west-1"), region("us-east-1"));
+    let home = region("eu-central-1");
+    let away = region("eu-west-1");
+    let gone = region("us-east-1");
 
     // The owner creates a multi-Region key with a replica.
     let owner = emulator.owner(OWNER);
@@ -54,7 +56,8 @@ async fn a_member_lives_under_a_key_in_kms() {
     // A member wraps its master key and creates its keystore.
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("keyring/keystore.json");
-    let (cluster, member) = (ClusterId::generate(), MemberId(1));
+    let cluster = ClusterId::generate();
+    let member = MemberId(1);
     let params = KeystoreParams { cluster: cluster.clone(), member, cmk: cmk.clone(), region: home.clone() };
     let keyring = Keyring::create(&path, params, &kms).await.unwrap();
     keyring.create_database(DatabaseId(7), 7).unwrap();
@@ -150,7 +153,8 @@ impl World {
     /// A user of `account` that assumes a role there, with exactly the policies that `coffer` prints.
     fn new(account: &str) -> Self {
         let emulator = Emulator::start();
-        let (owner, members) = (emulator.owner(OWNER), emulator.owner(account));
+        let owner = emulator.owner(OWNER);
+        let members = emulator.owner(account);
         let regions = [region("eu-central-1"), region("eu-west-1")];
         let cmk = KeyName::parse(&owner.create_key("eu-central-1", true)).unwrap();
         owner.replicate_key(&cmk.to_string(), "eu-west-1");

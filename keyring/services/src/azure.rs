@@ -51,8 +51,8 @@ impl<'a> KeyVault<'a> {
         name: &'a KeyName,
         key: &'a AzureKey,
     ) -> Result<Self, KmsError> {
-        let (options, own) =
-            (&services.options.azure, format!("https://{}.{}", key.vault(), key.cloud().domain));
+        let options = &services.options.azure;
+        let own = format!("https://{}.{}", key.vault(), key.cloud().domain);
         let endpoint = Endpoint::configured(&options.endpoint, &own, tls(&options.ca, None))?;
         Ok(Self { services, options, name, key, endpoint })
     }
@@ -72,7 +72,8 @@ impl<'a> KeyVault<'a> {
 
     async fn call(&self, request: Request) -> Result<Answer, KmsError> {
         let answer = self.services.sessions.send(self, self.services.network, request).await?;
-        let (code, inner) = (answer.text("/error/code"), answer.text("/error/innererror/code"));
+        let code = answer.text("/error/code");
+        let inner = answer.text("/error/innererror/code");
         let (cause, advice) = match (answer.status, code, inner) {
             (200, ..) => return Ok(answer),
             (_, "", _) => (Cause::ServiceFailed, ""),
@@ -141,7 +142,8 @@ impl Login for KeyVault<'_> {
     }
 
     async fn log_in(&self) -> Result<Token, KmsError> {
-        let (options, cloud) = (self.options, self.key.cloud());
+        let options = self.options;
+        let cloud = self.key.cloud();
         let AzureOptions { tenant_id, client_id, .. } = options;
         let resource = format!("https://{}", cloud.domain);
         let request = match given(&options.token_file) {
@@ -150,7 +152,8 @@ impl Login for KeyVault<'_> {
                 return Err(Cause::LoginMisconfigured.error(advice));
             }
             Some(file) => {
-                let (jwt, own) = (read_token(file).await?, format!("https://{}", cloud.authority));
+                let jwt = read_token(file).await?;
+                let own = format!("https://{}", cloud.authority);
                 let entra = Endpoint::configured(&options.login_endpoint, &own, tls(&options.ca, None))?;
                 let fields = [
                     ("grant_type", "client_credentials"),

@@ -106,7 +106,8 @@ impl<'a> CloudKms<'a> {
     }
 
     async fn own_token(&self) -> Result<Token, KmsError> {
-        let (options, network) = (self.options, self.services.network.public());
+        let options = self.options;
+        let network = self.services.network.public();
         let answer = match given(&options.token_file) {
             Some(file) => {
                 let jwt = read_token(file).await?;
@@ -193,7 +194,8 @@ fn checksum(data: &[u8]) -> String {
 
 /// The bytes of `field`, if they have the checksum that Google sent.
 fn checked(answer: &Answer, field: &str) -> Result<Zeroizing<Vec<u8>>, KmsError> {
-    let (bytes, pointer) = (answer.bytes(&format!("/{field}"), &STANDARD)?, format!("/{field}Crc32c"));
+    let bytes = answer.bytes(&format!("/{field}"), &STANDARD)?;
+    let pointer = format!("/{field}Crc32c");
     if answer.text(&pointer) == checksum(&bytes) { Ok(bytes) } else { Err(answer.lacks(&pointer)) }
 }
 

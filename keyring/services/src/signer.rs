@@ -50,7 +50,8 @@ mod tests {
     #[test]
     fn the_public_key_verifies_a_jwt_that_names_the_tenant() {
         let signer = TenantSigner::new(TenantId(0xab), &[7; 32]).unwrap();
-        let (pem, jwt) = (signer.public_key(), signer.jwt());
+        let pem = signer.public_key();
+        let jwt = signer.jwt();
         let (signed, signature) = jwt.rsplit_once('.').unwrap();
         assert!(verify(&pem, signed.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).unwrap()));
         let claims = URL_SAFE_NO_PAD.decode(signed.split_once('.').unwrap().1).unwrap();

@@ -173,7 +173,8 @@ impl AuditLog {
                 break;
             }
         }
-        let (mut found, mut size) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut size = 0;
         for (path, len, start) in unread.into_iter().rev() {
             let failed = || AuditError::io("read", &path);
             let Some(mut lines) = RawLines::open(&path, len).map_err(failed())? else { continue };
@@ -265,7 +266,8 @@ impl AuditLog {
         if count == 0 {
             return Ok(());
         }
-        let (last, next) = (state.segments[count - 1].0, state.segments[count].0);
+        let last = state.segments[count - 1].0;
+        let next = state.segments[count].0;
         // The first remaining segment continues the last deleted line.
         if let Some(AuditHead { lines: through, hash }) = start_of(&segments::path(&self.dir, next))? {
             let hash = hex::encode(hash);

@@ -38,7 +38,8 @@ impl RawLines {
     /// The next line; `None` at the end.
     pub(super) fn next(&mut self) -> io::Result<Option<RawLine>> {
         let mut bytes = Vec::new();
-        let (mut length, mut whole) = (0_u64, false);
+        let mut length = 0_u64;
+        let mut whole = false;
         while !whole {
             let buffer = self.file.fill_buf()?;
             if buffer.is_empty() {

@@ -116,7 +116,8 @@ impl<'a> Check<'a> {
             return self.problem(AuditFault::Reordered, text);
         }
         if line.seq > self.last + 1 {
-            let (from, to) = (self.last + 1, line.seq - 1);
+            let from = self.last + 1;
+            let to = line.seq - 1;
             let text = format!("is line {} of the log: lines {from} to {to} are missing before it", line.seq);
             self.problem(AuditFault::Removed, text);
         } else if self.hash.is_some_and(|hash| hash != line.prev) {

@@ -101,7 +101,8 @@ impl Keyring {
     }
 
     fn staged_entry(&self, writer: &Writer, staged: &StagedKey) -> Result<DatabaseEntry, KeystoreError> {
-        let (id, keys) = (staged.database(), self.wrap_keys(writer, staged.keys().iter())?);
+        let id = staged.database();
+        let keys = self.wrap_keys(writer, staged.keys().iter())?;
         // A database's id is the log index of the command that created it.
         Ok(DatabaseEntry { id, log_index: id.0, round: 0, keys, tenant: staged.tenant() })
     }

@@ -68,7 +68,8 @@ impl Keyring {
     /// # Errors
     /// As [`Keyring::rotate_master`].
     pub async fn rewrap_master(&self, kms: &dyn Kms, region: &Region) -> Result<(), UnsealError> {
-        let (master, old) = (self.writer().master.clone(), self.wrap_info());
+        let master = self.writer().master.clone();
+        let old = self.wrap_info();
         let (Some(master), Some(old)) = (master, old) else { return Err(KeystoreError::NoKeys.into()) };
         let wrapped = self.forge().wrap_master(&master.key.secret, kms, &old.cmk, region).await;
         let (wrap, requests) = wrapped.inspect_err(|error| self.tell_refused(&old.cmk, region, error))?;
@@ -96,7 +97,8 @@ impl Keyring {
     /// # Errors
     /// If the system has no memory or randomness.
     pub fn peer_key(&self) -> Result<(PeerKey, Option<KeyVersion>), KeystoreError> {
-        let (inner, master) = (&self.inner, self.writer().master.clone());
+        let inner = &self.inner;
+        let master = self.writer().master.clone();
         let seed = match master.as_deref() {
             Some(Master { key, .. }) => derive_key(
                 &inner.arena,

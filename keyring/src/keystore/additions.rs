@@ -99,7 +99,8 @@ mod tests {
 
     async fn open(dir: &Path) -> Result<Keyring, String> {
         let cluster = ClusterId::parse("6a4d2f0e-5b1c-4e7a-9f3d-2c8b7a6e5d4c").unwrap();
-        let (cmk, path) = (TestCmk::in_dir(&dir.join("kms")), dir.join("keystore.json"));
+        let cmk = TestCmk::in_dir(&dir.join("kms"));
+        let path = dir.join("keystore.json");
         cmk.keyring(&path, cluster, MemberId(1), Arc::new(RealDisk)).await.map_err(|error| error.to_string())
     }
 

@@ -22,7 +22,8 @@ pub struct Finding {
 impl Finding {
     /// A problem that no service reported.
     pub fn new(region: Option<&Region>, help_code: &'static str, problem: impl Into<String>) -> Self {
-        let (region, problem) = (region.cloned(), problem.into());
+        let region = region.cloned();
+        let problem = problem.into();
         Self { region, help_code, error_code: String::new(), problem, warning: false }
     }
 

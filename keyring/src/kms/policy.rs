@@ -116,7 +116,8 @@ struct Principal {
 
 impl Statement {
     fn allow(sid: &'static str, action: &[&'static str], resource: Vec<String>) -> Self {
-        let (action, condition) = (action.to_vec(), BTreeMap::new());
+        let action = action.to_vec();
+        let condition = BTreeMap::new();
         Self { sid, effect: "Allow", principal: None, action, resource, condition }
     }
 
@@ -304,7 +305,8 @@ mod tests {
 
     #[test]
     fn what_contradicts_itself_is_refused() {
-        let (cmk, user) = (KeyName::parse(KEY).unwrap(), arn("arn:aws:iam::111122223333:user/coffer"));
+        let cmk = KeyName::parse(KEY).unwrap();
+        let user = arn("arn:aws:iam::111122223333:user/coffer");
         let request = PolicyRequest {
             cmk: &cmk,
             regions: &[],

@@ -32,8 +32,8 @@ pub fn steps(key: &KeyName) -> Vec<Step> {
 fn vault(key: &VaultKey) -> Vec<(&'static str, String)> {
     let namespace =
         key.namespace().map(|name| format!("export VAULT_NAMESPACE={name}\n")).unwrap_or_default();
-    let (mount, [keys, encrypt, decrypt]) =
-        (key.mount(), ["keys", "encrypt", "decrypt"].map(|call| key.path(call)));
+    let mount = key.mount();
+    let [keys, encrypt, decrypt] = ["keys", "encrypt", "decrypt"].map(|call| key.path(call));
     // Each key has its own policy, because a move needs two keys. The hash tells apart `a-b/c` and `a/b-c`.
     let name = keys.replace("/keys/", "-").replace('/', "-").to_ascii_lowercase();
     let policy = format!("coffer-{name}-{}", hex::encode(&digest(&SHA256, keys.as_bytes()).as_ref()[..4]));
@@ -94,7 +94,9 @@ fn google(key: &GoogleKey) -> Vec<(&'static str, String)> {
 }
 
 fn azure(key: &AzureKey) -> Vec<(&'static str, String)> {
-    let (vault, name, is_hsm) = (key.vault(), key.key(), key.cloud().domain.starts_with("managedhsm"));
+    let vault = key.vault();
+    let name = key.key();
+    let is_hsm = key.cloud().domain.starts_with("managedhsm");
     let (place, kind) = if is_hsm { ("--hsm-name", "RSA-HSM") } else { ("--vault-name", "RSA") };
     let create = format!(
         "az keyvault key show {place} {vault} --name {name} >/dev/null 2>&1 ||\n  \

@@ -95,7 +95,8 @@ impl WrappedKey {
         let (nonce, body) = out.split_at_mut(NONCE_LEN);
         getrandom::fill(nonce).map_err(std::io::Error::other)?;
         let nonce: [u8; NONCE_LEN] = (&*nonce).try_into().expect("split at the nonce's length");
-        let (nonce, aad) = (nonce.into(), place.aad());
+        let nonce = nonce.into();
+        let aad = place.aad();
         let payload = Payload { msg: key.bytes(), aad: &aad };
         let sealed = on_scrubbed_stack(|| cipher(wrapping).encrypt(&nonce, payload))
             .expect("32 bytes are within AES-GCM's limits");
@@ -112,7 +113,8 @@ impl WrappedKey {
     ) -> Result<SecretKey, WrapError> {
         let (nonce, body) = self.0.split_at(NONCE_LEN);
         let nonce: [u8; NONCE_LEN] = nonce.try_into().expect("split at the nonce's length");
-        let (nonce, aad) = (nonce.into(), place.aad());
+        let nonce = nonce.into();
+        let aad = place.aad();
         let payload = Payload { msg: body, aad: &aad };
         let plain = on_scrubbed_stack(|| cipher(wrapping).decrypt(&nonce, payload));
         let mut plain = Zeroizing::new(plain.map_err(|_| WrapError::Refused)?);
@@ -179,7 +181,8 @@ mod tests {
     #[test]
     fn a_wrapped_key_opens_only_in_its_place() {
         let arena = SecretArena::new();
-        let (master, key) = (arena.generate().unwrap(), arena.generate().unwrap());
+        let master = arena.generate().unwrap();
+        let key = arena.generate().unwrap();
         let cluster = ClusterId::generate();
         let here = place(&cluster);
         let wrapped = wrap_proven(&arena, &master, &key, &here).unwrap();
@@ -202,7 +205,8 @@ mod tests {
     #[test]
     fn no_bit_of_a_wrapped_key_can_be_changed() {
         let arena = SecretArena::new();
-        let (master, key) = (arena.generate().unwrap(), arena.generate().unwrap());
+        let master = arena.generate().unwrap();
+        let key = arena.generate().unwrap();
         let cluster = ClusterId::generate();
         let wrapped = wrap_proven(&arena, &master, &key, &place(&cluster)).unwrap();
         for bit in 0..WRAPPED_LEN * 8 {
@@ -215,7 +219,8 @@ mod tests {
     #[test]
     fn two_wraps_of_one_key_differ() {
         let arena = SecretArena::new();
-        let (master, key) = (arena.generate().unwrap(), arena.generate().unwrap());
+        let master = arena.generate().unwrap();
+        let key = arena.generate().unwrap();
         let cluster = ClusterId::generate();
         let wrap = || wrap_proven(&arena, &master, &key, &place(&cluster)).unwrap();
         assert_ne!(wrap(), wrap());
@@ -224,7 +229,8 @@ mod tests {
     #[test]
     fn a_wrapped_key_survives_its_text() {
         let arena = SecretArena::new();
-        let (master, key) = (arena.generate().unwrap(), arena.generate().unwrap());
+        let master = arena.generate().unwrap();
+        let key = arena.generate().unwrap();
         let cluster = ClusterId::generate();
         let wrapped = wrap_proven(&arena, &master, &key, &place(&cluster)).unwrap();
         let text = String::from(wrapped.clone());

@@ -70,7 +70,8 @@ async fn old_segments_go_and_the_rest_verifies() {
     assert_eq!(report.head, log.head());
 
     // A reader that is behind gets what is left, each line once.
-    let (mut read, mut after) = (Vec::new(), 0);
+    let mut read = Vec::new();
+    let mut after = 0;
     while after < log.head().lines {
         let (lines, last) = log.read(after, 700).unwrap();
         read.extend(lines);

@@ -196,11 +196,13 @@ async fn the_upgrade_of_an_old_format_is_all_or_nothing() {
 /// both are identical.
 async fn all_or_nothing(world: &World, files: &Files, name: &str, change: Change) {
     let whole = unseal_on(world, files).await.unwrap();
-    let (before, old_keys) = (shape(&whole), keys(&whole));
+    let before = shape(&whole);
+    let old_keys = keys(&whole);
     change(&whole, world).unwrap();
     let after = shape(&whole);
     assert_ne!(before, after, "{name}");
-    let (mut olds, mut news) = (0, 0);
+    let mut olds = 0;
+    let mut news = 0;
     for step in 0.. {
         let disk = holding(files);
         let keyring = open_on(world, Arc::new(disk.clone())).await.unwrap();
@@ -235,7 +237,8 @@ async fn all_or_nothing(world: &World, files: &Files, name: &str, change: Change
 #[tokio::test]
 async fn a_first_keystore_is_there_or_not() {
     let world = World::new();
-    let (mut absent, mut present) = (0, 0);
+    let mut absent = 0;
+    let mut present = 0;
     for step in 0.. {
         let disk = SimDisk::new(16 << 20);
         disk.cut_power_at(step);

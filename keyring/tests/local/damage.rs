@@ -105,7 +105,8 @@ async fn an_older_file_of_another_master_key_does_not_pass() {
     std::fs::remove_file(world.path()).unwrap();
     let (other, _) = sample(&world).await;
     // The body of one and the seal of the other.
-    let (bytes, other) = (String::from_utf8(bytes).unwrap(), String::from_utf8(other).unwrap());
+    let bytes = String::from_utf8(bytes).unwrap();
+    let other = String::from_utf8(other).unwrap();
     let body = bytes.split("\"seal\"").next().unwrap();
     let seal = other.split("\"seal\"").nth(1).unwrap();
     let error = read(&world, format!("{body}\"seal\"{seal}").into_bytes()).await.map(|_| ()).unwrap_err();

@@ -36,7 +36,8 @@ async fn what_does_not_fit_is_refused_with_awss_codes() {
     let World { kms, home, away, cmk, .. } = &world;
     let blob = kms.encrypt(home, cmk, b"secret", &context()).await.unwrap().ciphertext;
     let decrypt = |arn: &KeyName, blob: &[u8], context: EncryptionContext| {
-        let (arn, blob) = (arn.clone(), blob.to_vec());
+        let arn = arn.clone();
+        let blob = blob.to_vec();
         async move { kms.decrypt(home, &arn, &blob, &context).await }
     };
     for wrong in [

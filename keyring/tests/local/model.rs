@@ -129,8 +129,8 @@ async fn a_keyring_does_what_its_model_does() {
                 }
             }
             5 if model.encrypted => {
-                let (oldest, newest) =
-                    (*model.raft.keys().next().unwrap(), *model.raft.keys().last().unwrap());
+                let oldest = *model.raft.keys().next().unwrap();
+                let newest = *model.raft.keys().last().unwrap();
                 let keep = random.random_range(oldest..=newest);
                 keyring.retire_raft_keys_before(KeyVersion(keep)).unwrap();
                 model.raft.retain(|version, _| *version >= keep);

@@ -10,7 +10,8 @@ fn all_but_the_keys_is_there() {
     let keyring = Keyring::create_plain(&world.path(), world.cluster.clone(), world.member).unwrap();
     assert!(!keyring.encryption_enabled());
     assert!(keyring.wrap_info().is_none());
-    let (one, two) = (DatabaseId(1), DatabaseId(2));
+    let one = DatabaseId(1);
+    let two = DatabaseId(2);
     keyring.create_database(one, 1).unwrap();
     keyring.create_database(two, 2).unwrap();
     keyring.drop_database(two, 3).unwrap();

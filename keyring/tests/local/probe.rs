@@ -58,7 +58,8 @@ async fn a_probe_fails_if_the_next_start_would() {
 async fn a_revocation_is_confirmed_and_an_outage_is_not_one() {
     let world = World::new();
     let wrap = world.create().await.wrap_info().unwrap();
-    let (policy, start) = (Policy::default(), Duration::ZERO);
+    let policy = Policy::default();
+    let start = Duration::ZERO;
     let key = WatchedKey {
         cmk: wrap.cmk.clone(),
         regions: vec![world.home.clone()],

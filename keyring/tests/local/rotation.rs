@@ -39,7 +39,8 @@ async fn filled(world: &World) -> Keyring {
 async fn a_new_master_key_wraps_the_same_keys() {
     let world = World::new();
     let keyring = filled(&world).await;
-    let (before, old_file) = (keys(&keyring), std::fs::read_to_string(world.path()).unwrap());
+    let before = keys(&keyring);
+    let old_file = std::fs::read_to_string(world.path()).unwrap();
     let done = keyring.rotate_master(&world.kms, &world.cmk, &world.home, 7).await.unwrap();
     assert_eq!((done.replaced, done.version, done.rewrapped), (KeyVersion(1), KeyVersion(2), 6));
     assert_eq!((done.replaced_wrap.version, done.wrap.version), (KeyVersion(1), KeyVersion(2)));
@@ -156,10 +157,15 @@ async fn rotations_and_rewraps_at_once_leave_one_that_opens() {
     assert_eq!((again.report(), again.master_round()), (keyring.report(), 2));
     // A master key that was replaced during its rewrap stays replaced.
     let late = keyring.clone();
-    let (kms, cmk, home) = (world.kms.clone(), world.cmk.clone(), world.home.clone());
+    let kms = world.kms.clone();
+    let cmk = world.cmk.clone();
+    let home = world.home.clone();
     let (send, receive) = std::sync::mpsc::channel();
     let event = move || {
-        let (late, kms, cmk, home) = (late.clone(), kms.clone(), cmk.clone(), home.clone());
+        let late = late.clone();
+        let kms = kms.clone();
+        let cmk = cmk.clone();
+        let home = home.clone();
         let send = send.clone();
         let rotate = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -205,7 +211,8 @@ async fn a_service_that_refuses_or_lies_changes_nothing() {
 async fn a_stale_wrap_is_renewed() {
     let world = World::new();
     let keyring = filled(&world).await;
-    let (before, old) = (keys(&keyring), keyring.wrap_info().unwrap());
+    let before = keys(&keyring);
+    let old = keyring.wrap_info().unwrap();
     world.admin.rotate(&world.cmk).unwrap();
     keyring.rewrap_master(&world.kms, &world.home).await.unwrap();
     let new = keyring.wrap_info().unwrap();

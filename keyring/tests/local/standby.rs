@@ -7,7 +7,8 @@ use coffer_keyring::{Keyring, KeystoreError, UnsealError};
 use crate::world::World;
 
 async fn with_standby(world: &World) -> (Keyring, KeyName) {
-    let (keyring, standby) = (world.create().await, world.admin.create(&world.away, false).unwrap());
+    let keyring = world.create().await;
+    let standby = world.admin.create(&world.away, false).unwrap();
     assert!(!std::fs::read_to_string(world.path()).unwrap().contains("standby"), "earlier versions read it");
     keyring.wrap_for_standby(&world.kms, &standby).await.unwrap();
     (keyring, standby)
@@ -20,7 +21,8 @@ async fn it_opens_the_keystore_alone_once_it_is_vouched_for() {
     let public = keyring.peer_key().unwrap().0.public_key();
     drop(keyring);
     world.admin.disable(&world.cmk).unwrap();
-    let (sealed, place) = (world.sealed(), Region::standby());
+    let sealed = world.sealed();
+    let place = Region::standby();
     assert!(matches!(
         sealed.vouch_standby(std::slice::from_ref(&world.cmk)),
         Err(KeystoreError::ForeignCmk { .. })
@@ -35,7 +37,8 @@ async fn it_opens_the_keystore_alone_once_it_is_vouched_for() {
 async fn its_probe_asks_the_standby_key_alone() {
     let world = World::new();
     let (keyring, standby) = with_standby(&world).await;
-    let (wrap, place) = (keyring.wrap_info().unwrap(), Region::standby());
+    let wrap = keyring.wrap_info().unwrap();
+    let place = Region::standby();
     world.admin.outage(&world.home).unwrap();
     let outcome = probe(&world.kms, &wrap, &place).await;
     assert_eq!((outcome.verdict, &outcome.region), (Verdict::Accessible, &place));
@@ -61,8 +64,8 @@ async fn the_seal_covers_it() {
     let world = World::new();
     let (keyring, standby) = with_standby(&world).await;
     drop(keyring);
-    let (text, other) =
-        (std::fs::read_to_string(world.path()).unwrap(), world.admin.create(&world.away, false).unwrap());
+    let text = std::fs::read_to_string(world.path()).unwrap();
+    let other = world.admin.create(&world.away, false).unwrap();
     std::fs::write(world.path(), text.replace(standby.id(), other.id())).unwrap();
     let refused = world.unseal().await.unwrap_err();
     assert!(refused.to_string().contains("MAC is wrong"), "{refused}");

@@ -109,7 +109,8 @@ impl Rounds {
     }
 
     fn home_answered(&mut self, seen: Observation) {
-        let (verdict, cut) = (seen.verdict, seen.cut);
+        let verdict = seen.verdict;
+        let cut = seen.cut;
         match verdict {
             Verdict::NoVerdict => return,
             Verdict::Accessible => {

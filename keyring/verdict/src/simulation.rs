@@ -184,7 +184,8 @@ impl World {
             self.members[at].note(&seen, true);
             let Life::Sealed(rounds) = &mut self.members[at].life else { unreachable!() };
             rounds.answered(now, seen.clone());
-            let (denied, tell) = (rounds.denied().clone(), rounds.tell());
+            let denied = rounds.denied().clone();
+            let tell = rounds.tell();
             self.members[at].denied = denied;
             self.tell(at, tell.into_iter().collect());
             if seen.verdict == Verdict::Accessible {

@@ -96,7 +96,8 @@ mod tests {
 
     /// `a`ccessible, `d`enied, `u`nreachable, `m`isconfigured, `t`hrottled; a capital after a peer's confirmation.
     fn after(probes: &str) -> (TenantMachine, Duration) {
-        let (mut machine, mut time) = (TenantMachine::new(Policy::default()), Duration::ZERO);
+        let mut machine = TenantMachine::new(Policy::default());
+        let mut time = Duration::ZERO;
         for probe in probes.chars() {
             let verdict = match probe.to_ascii_lowercase() {
                 'a' => Verdict::Accessible,

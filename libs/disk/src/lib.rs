@@ -162,7 +162,8 @@ mod tests {
     #[test]
     fn small_files_are_read_up_to_a_limit_and_directories_made_where_they_are_missing() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, disk) = (root.path().join("a/b"), RealDisk);
+        let dir = root.path().join("a/b");
+        let disk = RealDisk;
         let file = dir.join("f");
         assert_eq!(disk.read(&file, 9).unwrap(), None);
         disk.create_dir_all(&dir).unwrap();

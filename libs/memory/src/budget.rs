@@ -204,7 +204,8 @@ impl Budget {
             state.waiting.push_back(claim);
             // The one with the turn doesn't wait for those that wait.
             self.0.changed.notify_all();
-            let (mut is_admitted, since) = (false, Instant::now());
+            let mut is_admitted = false;
+            let since = Instant::now();
             while !is_admitted
                 && !state.is_closed
                 && holder.may_wait(since)
@@ -244,7 +245,8 @@ impl Budget {
     /// Whether there is room in the queue. Where others have filled it, a consumer's first request still gets in.
     fn may_queue(&self, state: &State, claim: Claim) -> bool {
         let bytes = claim.held + state.waiting.iter().map(|other| other.held).sum::<usize>();
-        let (most, most_bytes) = (self.0.max_waiting, self.0.limit / 3);
+        let most = self.0.max_waiting;
+        let most_bytes = self.0.limit / 3;
         let is_first = state.waiting.iter().all(|other| other.consumer != claim.consumer);
         if is_first && !state.waiting.is_empty() {
             return state.waiting.len() < most + most.div_ceil(4) && bytes <= most_bytes + self.reserve();

@@ -122,7 +122,8 @@ impl State {
     }
 
     fn has_room(&self, consumer: Consumer, amount: usize) -> bool {
-        let (wanted, reserve) = (self.used.saturating_add(amount), self.size / 4);
+        let wanted = self.used.saturating_add(amount);
+        let reserve = self.size / 4;
         if amount == 0 || wanted <= self.size {
             return true;
         }

@@ -142,7 +142,8 @@ mod tests {
     #[test]
     fn all_threads_of_a_consumer_together_get_half_of_the_processors() {
         let processors = Processors::counting(8);
-        let (slice, now) = (Duration::from_millis(4), processors.origin + Duration::from_secs(1));
+        let slice = Duration::from_millis(4);
+        let now = processors.origin + Duration::from_secs(1);
         let waits: Vec<_> = (0..6)
             .map(|_| processors.charge(ONE, slice, now, true).saturating_duration_since(now).as_millis())
             .collect();

@@ -76,7 +76,8 @@ fn switch(next: Option<(Account, Mode)>) -> Option<(Account, Mode)> {
     });
     let is_tenant = |(account, _): &&(Account, Mode)| account.consumer().tenant != 0;
     let enters_tenant = next.iter().any(|next| is_tenant(&next));
-    let (last, bytes) = (CURRENT.replace(next), take_unseen());
+    let last = CURRENT.replace(next);
+    let bytes = take_unseen();
     let left_tenant = last.as_ref().filter(is_tenant);
     // Reading this clock is a system call, which requests without a tenant don't pay for.
     if enters_tenant || left_tenant.is_some() {
@@ -156,7 +157,8 @@ fn tick() -> Result<(), Shortage> {
 
 /// Ends the work at its deadline, and pays for its last slice if others have requests.
 fn pace(account: &Account) -> Result<(), Shortage> {
-    let (holder, now) = (&account.0, Instant::now());
+    let holder = &account.0;
+    let now = Instant::now();
     account.check_time(now)?;
     let is_contested = |now| holder.budget.processors().are_contested(holder.consumer, now);
     match UNPAID.get() {

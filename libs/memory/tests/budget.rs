@@ -78,7 +78,8 @@ fn counted_work_is_never_refused_and_makes_others_give_way() {
 
 #[test]
 fn large_requests_take_turns_within_the_limit() {
-    let (budget, peak) = (Budget::new(LIMIT, 8), AtomicUsize::new(0));
+    let budget = Budget::new(LIMIT, 8);
+    let peak = AtomicUsize::new(0);
     thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {
@@ -174,7 +175,8 @@ fn in_a_full_process_a_very_large_request_runs_only_alone() {
 #[test]
 fn in_a_full_process_those_that_wait_give_way_to_the_turn() {
     let budget = full_process();
-    let (first, second) = (account(&budget), account(&budget));
+    let first = account(&budget);
+    let second = account(&budget);
     let _idle_cursors = budget.hold(3 * MIB);
     let _kept = take(&second, 10).unwrap();
     let _also_kept = take(&first, 30).unwrap();
@@ -190,7 +192,8 @@ fn in_a_full_process_those_that_wait_give_way_to_the_turn() {
 fn free_pages_are_returned_before_the_process_counts_as_full() {
     static RESIDENT: AtomicUsize = AtomicUsize::new(LIMIT);
     let budget = Budget::new(LIMIT, 4);
-    let (resident, purge) = (|| RESIDENT.load(Ordering::Relaxed), || RESIDENT.store(0, Ordering::Relaxed));
+    let resident = || RESIDENT.load(Ordering::Relaxed);
+    let purge = || RESIDENT.store(0, Ordering::Relaxed);
     budget.set_process(Process { other_parts: 0, resident, purge });
     let _idle_cursors = budget.hold(10 * MIB);
     assert!(take(&account(&budget), 40).is_ok());
@@ -256,7 +259,8 @@ fn work_that_allocates_nothing_ends_at_its_deadline_unless_it_must_not_fail() {
 #[test]
 fn a_waiting_request_gives_up_when_the_one_with_the_turn_needs_its_memory() {
     let budget = Budget::new(LIMIT, 4);
-    let (first, second) = (account(&budget), account(&budget));
+    let first = account(&budget);
+    let second = account(&budget);
     let _kept = take(&first, 50).unwrap();
     second.set(40 * MIB);
     thread::scope(|scope| {

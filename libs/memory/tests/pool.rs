@@ -52,7 +52,9 @@ fn tenants_of_one_user_get_half_of_the_reserve_and_leave_the_rest_to_other_users
 fn what_comes_free_goes_to_who_holds_least_and_there_in_order() {
     let pool = Pool::new(3);
     let mut taken = take_all(&pool, 1);
-    let (mut first, mut second, mut other) = (queue(&pool, 1, 1), queue(&pool, 1, 1), queue(&pool, 2, 1));
+    let mut first = queue(&pool, 1, 1);
+    let mut second = queue(&pool, 1, 1);
+    let mut other = queue(&pool, 2, 1);
     taken.pop();
     let granted = poll(&mut other);
     assert!(granted.is_some() && poll(&mut first).is_none());
@@ -65,7 +67,8 @@ fn a_request_that_gives_up_holds_up_nobody_and_keeps_nothing() {
     let pool = Pool::new(3);
     let mut held = pool.try_take(user(1), 1).unwrap();
     held.merge(pool.try_take(user(1), 1).unwrap());
-    let (large, mut small) = (queue(&pool, 1, 3), queue(&pool, 1, 1));
+    let large = queue(&pool, 1, 3);
+    let mut small = queue(&pool, 1, 1);
     assert!(pool.try_take(user(1), 1).is_none(), "it would overtake");
     drop(large);
     assert!(poll(&mut small).is_some());

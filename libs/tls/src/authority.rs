@@ -80,7 +80,8 @@ impl Authority {
     /// # Errors
     /// The directory already has one, or can't be written.
     pub fn create(directory: &Path, cluster: &str) -> Result<Self, TlsError> {
-        let (path, key_path) = (directory.join(CA_FILE), directory.join(KEY_FILE));
+        let path = directory.join(CA_FILE);
+        let key_path = directory.join(KEY_FILE);
         let failed = |error| TlsError::new(&path, error);
         if path.exists() {
             return Err(exists(&path));
@@ -106,8 +107,10 @@ impl Authority {
     /// # Errors
     /// A file is missing, or belongs to another CA.
     pub fn open(directory: &Path) -> Result<Self, TlsError> {
-        let (path, key_path) = (directory.join(CA_FILE), directory.join(KEY_FILE));
-        let (all, key) = (Pem::read(&path)?.certificates()?, Pem::read(&key_path)?.key()?);
+        let path = directory.join(CA_FILE);
+        let key_path = directory.join(KEY_FILE);
+        let all = Pem::read(&path)?.certificates()?;
+        let key = Pem::read(&key_path)?.key()?;
         let own = all
             .into_iter()
             .find(|der| CertifiedKey::from_der(vec![der.clone()], key.clone_key(), &provider()).is_ok());

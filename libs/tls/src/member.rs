@@ -231,7 +231,8 @@ impl MemberFiles {
         ends: &mut BTreeMap<PathBuf, SystemTime>,
     ) -> Result<Side, TlsError> {
         let (certificate, ca) = self.paths(is_peer);
-        let (own, authorities) = (Pem::read(certificate)?, Pem::read(ca)?);
+        let own = Pem::read(certificate)?;
+        let authorities = Pem::read(ca)?;
         let chain = Certificate::all_of(certificate, &own)?;
         if !(chain[0].not_before..chain[0].not_after).contains(&SystemTime::now()) {
             return Err(TlsError::new(

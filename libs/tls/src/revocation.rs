@@ -73,7 +73,8 @@ impl Revocations {
             all.layers.push(lists);
             return all;
         }
-        let (mut by_issuer, mut unparsed) = (BTreeMap::<String, Vec<(List, Der)>>::new(), Vec::new());
+        let mut by_issuer = BTreeMap::<String, Vec<(List, Der)>>::new();
+        let mut unparsed = Vec::new();
         for der in lists {
             let Some(list) = List::parse(&der) else {
                 // rustls accepts or refuses it.

@@ -93,8 +93,10 @@ async fn connect(member: &MemberTls, host: &str, dial: impl Dial) -> Result<Conn
 
 #[tokio::test]
 async fn peers_are_known_by_their_ids_and_clients_check_the_host() {
-    let (set, other) = (Fixture::new(), Fixture::new());
-    let (one, two) = (set.member(1), set.member(2));
+    let set = Fixture::new();
+    let other = Fixture::new();
+    let one = set.member(1);
+    let two = set.member(2);
     assert_eq!(handshake(&one, "behind.nat", two.to_peer(1)).await.unwrap().unwrap().member, Some(2));
     assert!(handshake(&one, "", two.to_peer(3)).await.unwrap_err().contains("instead of member 3"));
     assert!(handshake(&other.member(1), "", two.to_peer(1)).await.unwrap_err().contains("UnknownIssuer"));
@@ -127,7 +129,9 @@ async fn a_certificate_without_a_uri_is_a_member_only_by_its_listed_subject() {
 #[tokio::test]
 async fn revocations_accumulate_and_reach_open_connections() {
     let set = Fixture::new();
-    let (one, two, ada) = (set.member(1), set.member(2), set.client(Some(set.path("ada"))));
+    let one = set.member(1);
+    let two = set.member(2);
+    let ada = set.client(Some(set.path("ada")));
     let open = handshake(&one, "localhost", ada.clone()).await.unwrap().unwrap();
     assert!(one.still_accepts(&open));
     for name in ["ada", "member-2", "member-2"] {
@@ -142,8 +146,10 @@ async fn revocations_accumulate_and_reach_open_connections() {
 
 #[tokio::test]
 async fn a_file_that_does_not_fit_is_named_and_the_old_one_stays() {
-    let (set, other) = (Fixture::new(), Fixture::new());
-    let (one, path) = (set.member(1), set.path("member-1"));
+    let set = Fixture::new();
+    let other = Fixture::new();
+    let one = set.member(1);
+    let path = set.path("member-1");
     let text = |path: PathBuf| fs::read_to_string(path).unwrap();
     let good = text(path.clone());
     let (certificate, key) = good.split_at(good.find("-----BEGIN PRIVATE").unwrap());
@@ -192,7 +198,8 @@ fn members_expire_one_by_one_and_nothing_is_overwritten() {
 
 #[tokio::test]
 async fn the_certificate_of_a_website_keeps_its_hosts_and_logs_nobody_in() {
-    let (fixture, hosts) = (Fixture::new(), vec!["coffer.example.com".to_owned()]);
+    let fixture = Fixture::new();
+    let hosts = vec!["coffer.example.com".to_owned()];
     let path = fixture.authority.issue(&Holder::Website(hosts.clone()), None).unwrap();
     fixture.authority.renew(&path, None).unwrap();
     assert_eq!(Certificate::read(&path).unwrap()[0].hosts, hosts);
@@ -211,8 +218,10 @@ async fn every_list_of_a_ca_counts_in_any_order() {
         list()
     };
     let empty = list();
-    let (ada, bob) = (revoke(&empty, "ada"), revoke(&empty, "bob"));
-    let (both, foreign) = (revoke(&ada, "bob"), fs::read_to_string(Fixture::new().path("crl")).unwrap());
+    let ada = revoke(&empty, "ada");
+    let bob = revoke(&empty, "bob");
+    let both = revoke(&ada, "bob");
+    let foreign = fs::read_to_string(Fixture::new().path("crl")).unwrap();
     for lists in [[&empty, &ada, &both], [&both, &ada, &empty], [&ada, &foreign, &bob], [&empty, &bob, &ada]]
     {
         fs::write(set.path("crl"), lists.map(String::as_str).concat()).unwrap();
@@ -227,7 +236,8 @@ async fn every_list_of_a_ca_counts_in_any_order() {
 #[tokio::test]
 async fn revocations_take_effect_although_the_members_own_certificate_is_refused() {
     let set = Fixture::new();
-    let (one, ada) = (set.member(1), set.client(Some(set.path("ada"))));
+    let one = set.member(1);
+    let ada = set.client(Some(set.path("ada")));
     for name in ["member-1", "ada"] {
         set.authority.revoke(&set.path(name)).unwrap();
     }
@@ -239,7 +249,8 @@ async fn revocations_take_effect_although_the_members_own_certificate_is_refused
 #[tokio::test]
 async fn an_outgoing_connection_ends_with_its_peers_certificate() {
     let set = Fixture::new();
-    let (one, two) = (set.member(1), set.member(2));
+    let one = set.member(1);
+    let two = set.member(2);
     let (mut to_two, _accepted, _) = connect(&two, "", one.to_peer(2)).await.unwrap();
     assert_eq!(one.recheck_outgoing(), []);
     to_two.write_all(b"entries").await.unwrap();
@@ -253,7 +264,8 @@ async fn an_outgoing_connection_ends_with_its_peers_certificate() {
 #[tokio::test]
 async fn peers_prove_their_keys_in_both_directions() {
     let set = Fixture::new();
-    let (one, two) = (set.member(1), set.member(2));
+    let one = set.member(1);
+    let two = set.member(2);
     let has_key = |peer: &Presented| match peer.keys.as_ref().unwrap().contains(&key(1).public_key()) {
         true => Ok(()),
         false => Err("lacks its key"),
@@ -286,7 +298,8 @@ impl Signer for Replayed {
 #[tokio::test]
 async fn a_proof_is_good_for_one_connection() {
     let set = Fixture::new();
-    let (one, two) = (set.member(1), set.member(2));
+    let one = set.member(1);
+    let two = set.member(2);
     two.show_key(Arc::new(Replayed::default()));
     for proven in [1, 0] {
         assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys.unwrap().len(), proven);

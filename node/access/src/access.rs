@@ -95,7 +95,8 @@ impl Access {
 
     /// Logs a failed TLS handshake with its reason.
     pub fn handshake_failed(&self, remote: &Remote, error: &dyn std::fmt::Display) {
-        let (address, reason) = (remote.address.ip(), format!("TLS: {error}"));
+        let address = remote.address.ip();
+        let reason = format!("TLS: {error}");
         if self.journal.note("unknown".to_owned(), address, Occurrence::LoginFailed { reason }) {
             tracing::warn!(%address, %error, "a TLS handshake failed");
         }
@@ -338,7 +339,9 @@ impl Access {
         call: &'static str,
         message: impl FnOnce() -> String,
     ) -> Result<(), ServiceError> {
-        let (name, address, enforced) = (self.describe(who), who.remote.address.ip(), self.is_enforced());
+        let name = self.describe(who);
+        let address = who.remote.address.ip();
+        let enforced = self.is_enforced();
         match self.settings.identity_mode {
             IdentityMode::Off => return Ok(()),
             IdentityMode::Learn if who.login.is_none() => {
@@ -455,10 +458,8 @@ fn refusal(who: &Identity, call: &str, right: Right, on: Resource<'_>) -> String
     let Some(login) = &who.login else {
         return format!("command {call} requires authentication: log in with a password or a certificate");
     };
-    let (name, place) = (
-        &login.name.name,
-        if right.is_of_database() && !on.database.is_empty() { on.database } else { "admin" },
-    );
+    let name = &login.name.name;
+    let place = if right.is_of_database() && !on.database.is_empty() { on.database } else { "admin" };
     let action = right.action().map(|action| format!(", or the action {action}")).unwrap_or_default();
     match ROLES.iter().find(|role| role.has(right)) {
         Some(role) => format!(

@@ -35,7 +35,9 @@ impl CustomRoles {
         &'a self,
         granted: impl IntoIterator<Item = &'a GrantedRole>,
     ) -> impl Iterator<Item = &'a GrantedRole> {
-        let (mut granted, mut waiting, mut seen) = (granted.into_iter(), Vec::new(), BTreeSet::new());
+        let mut granted = granted.into_iter();
+        let mut waiting = Vec::new();
+        let mut seen = BTreeSet::new();
         std::iter::from_fn(move || {
             let next = granted.next().or_else(|| waiting.pop())?;
             if let Some(role) = self.get(next).filter(|_| seen.insert((&next.database, &next.role))) {
@@ -124,7 +126,8 @@ impl CustomRoles {
         &'a self,
         granted: impl IntoIterator<Item = &'a GrantedRole>,
     ) -> Option<BTreeSet<&'a str>> {
-        let (mut databases, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let mut databases = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for role in self.inherited(granted).filter(|role| seen.insert((&role.database, &role.role))) {
             match Role::of(role).map(|role| role.reach) {
                 Some(Reach::Set) => return None,

@@ -148,7 +148,9 @@ mod tests {
 
     #[test]
     fn a_flood_is_counted_in_few_lines() {
-        let (mut tally, now, period) = (Tally::default(), Instant::now(), REFUSALS.0);
+        let mut tally = Tally::default();
+        let now = Instant::now();
+        let period = REFUSALS.0;
         let from = |host: u8| {
             (
                 "ada".to_owned(),

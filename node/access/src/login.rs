@@ -217,7 +217,8 @@ async fn by_password(
     if !delay.is_zero() {
         return Err(busy(delay));
     }
-    let (access, remote) = (access.clone(), remote.clone());
+    let access = access.clone();
+    let remote = remote.clone();
     // A task of its own: cancelling the call must not skip the delays.
     let check = tokio::spawn(async move {
         let is_right = is_password(&access, keys, password).await && users.admits(&name, &remote);

@@ -193,7 +193,8 @@ impl Registry {
     fn displace(&mut self) -> Option<Arc<Remote>> {
         let (origin, ids) =
             self.strangers.iter().max_by_key(|(_, ids)| (ids.len(), std::cmp::Reverse(ids.first())))?;
-        let (origin, id) = (*origin, *ids.first()?);
+        let origin = *origin;
+        let id = *ids.first()?;
         self.forget_stranger(origin, id);
         self.open.get(&id)?.upgrade()
     }
@@ -245,7 +246,8 @@ mod tests {
     fn a_flood_of_strangers_displaces_only_itself() {
         let remotes = Remotes::default();
         let from = |host: u8| remotes.add(([127, 0, 0, host], 1).into(), 4);
-        let (monitor, user) = (from(1), from(2));
+        let monitor = from(1);
+        let user = from(2);
         user.recognize();
         let flood: Vec<_> = (0..10).map(|_| from(2)).collect();
         let newcomer = from(3);

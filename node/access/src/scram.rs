@@ -86,9 +86,8 @@ impl Mechanism {
 
     /// Keys for a name that doesn't exist: they look real, are always the same, and match no password.
     pub(crate) fn decoy(self, secret: &[u8], name: &str) -> ScramKeys {
-        let (salt, nothing) = (self.mac(secret, name)[..self.salt_bytes()].to_vec().into(), || {
-            vec![0; self.key_bytes()].into()
-        });
+        let salt = self.mac(secret, name)[..self.salt_bytes()].to_vec().into();
+        let nothing = || vec![0; self.key_bytes()].into();
         ScramKeys { salt, iterations: self.iterations(), stored_key: nothing(), server_key: nothing() }
     }
 

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn delays_double_for_one_address_and_name_and_survive_a_flood_of_others() {
-        let (mut throttle, now) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let now = Instant::now();
         let from = |address: u32| (IpAddr::from(address.to_be_bytes()), [1; 32]);
         let delays = [(); 7].map(|()| {
             throttle.note(from(0), false, now);

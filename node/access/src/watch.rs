@@ -28,7 +28,9 @@ const OWNER_DAYS: u32 = 7;
 pub async fn watch(access: Arc<Access>, mut reloads: impl Stream<Item = ()> + Unpin) {
     let member = &access.member;
     warn_if_unprotected(&access);
-    let (mut ticks, mut condition, mut records) = (tokio::time::interval(INTERVAL), member.watch(), None);
+    let mut ticks = tokio::time::interval(INTERVAL);
+    let mut condition = member.watch();
+    let mut records = None;
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         records = records.or_else(|| Some(member.serving().ok()?.engine.system().changes()));
@@ -61,11 +63,13 @@ fn warn_if_unprotected(access: &Access) {
 
 /// Blocks.
 fn check_certificates(access: &Access, tls: &MemberTls) {
-    let (alerts, before) = (&access.keys.alerts, tls.ends());
+    let alerts = &access.keys.alerts;
+    let before = tls.ends();
     let refused = tls.reload().err().map(|error| format!("{error}; the earlier files stay in use"));
     alerts.set(AlertKind::CertificateRefused, "", refused);
     for (place, (path, end)) in tls.ends().into_iter().enumerate() {
-        let (file, date) = (path.display(), humantime::format_rfc3339_seconds(end));
+        let file = path.display();
+        let date = humantime::format_rfc3339_seconds(end);
         if before.get(&path) != Some(&end) {
             tracing::info!(%file, valid_until = %date, "using a new certificate");
         }
@@ -78,7 +82,8 @@ fn check_certificates(access: &Access, tls: &MemberTls) {
 
 /// Closes the connections, in both directions, that would not be admitted now.
 fn close_refused(access: &Access, tls: &MemberTls) {
-    let (open, mut verdicts) = (access.remotes.open(), HashMap::new());
+    let open = access.remotes.open();
+    let mut verdicts = HashMap::new();
     for remote in &open {
         let Some(shown) = remote.certificate() else { continue };
         if !*verdicts.entry(shown).or_insert_with(|| tls.still_accepts(shown)) {

@@ -175,7 +175,8 @@ impl Catalog {
             return Ok(None);
         }
         check_count(&place.name("backups/"), ids.len())?;
-        let (unread, mut older_heads) = (self.unread.len(), Vec::new());
+        let unread = self.unread.len();
+        let mut older_heads = Vec::new();
         let (newest, older) = versions.split_last().unwrap_or((&1, &[]));
         for version in older.iter().take(MAX_OLDER_HEADS) {
             match place.head(*version) {
@@ -191,7 +192,8 @@ impl Catalog {
             backups.extend(self.unless_unread(ManifestHead::read(&place, id), place.id, segments)?.flatten());
         }
         let tested = place.numbers("backups/", ".tested")?.into_iter().collect();
-        let (is_whole, segments) = (self.unread.len() == unread, segments.to_vec());
+        let is_whole = self.unread.len() == unread;
+        let segments = segments.to_vec();
         Ok(Some(ListedChain { place, head, older_heads, versions, backups, tested, segments, is_whole }))
     }
 

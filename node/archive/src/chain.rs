@@ -198,7 +198,8 @@ impl Chain {
         first_until_ms: i64,
         rest_until_ms: i64,
     ) -> Result<Self> {
-        let (cluster, first_until_ms) = (place.cluster.clone(), first_until_ms.max(rest_until_ms));
+        let cluster = place.cluster.clone();
+        let first_until_ms = first_until_ms.max(rest_until_ms);
         let mut head = ChainHead {
             cluster,
             id: place.id,
@@ -341,7 +342,8 @@ impl Chain {
         if let Some(known) = lock(&self.keys.written).get(&database) {
             return Ok(known.clone());
         }
-        let (id, key) = (random()?, self.keys.arena.generate().map_err(ArchiveError::system)?);
+        let id = random()?;
+        let key = self.keys.arena.generate().map_err(ArchiveError::system)?;
         let name = self.key_name(database, id);
         let wrapped = ObjectWriter::single(&name, Kind::Key, KeyId::default(), self.key(), key.bytes())?;
         self.place.store.put(&name, wrapped, Some(self.head.first_until_ms))?;

@@ -54,7 +54,8 @@ impl Cmks {
     /// Wraps `key`, and proves that by an unwrap.
     pub(crate) fn wrap(&self, cmk: &KeyName, key: &SecretKey, context: &EncryptionContext) -> Result<Wrap> {
         let Wrapped { ciphertext, key_material_id, .. } = self.with_replica(cmk, |kms, replica| {
-            let (key, context) = (Zeroizing::new(key.bytes().to_vec()), context.clone());
+            let key = Zeroizing::new(key.bytes().to_vec());
+            let context = context.clone();
             async move {
                 let wrapped = kms.encrypt(replica.region(), &replica, &key, &context).await?;
                 if kms.decrypt(replica.region(), &replica, &wrapped.ciphertext, &context).await?.plaintext
@@ -78,7 +79,8 @@ impl Cmks {
             None => return Err(ArchiveError::Unaccepted(None)),
             Some(wrap) => self
                 .with_replica(&wrap.cmk, |kms, replica| {
-                    let (ciphertext, context) = (wrap.ciphertext.clone(), context.clone());
+                    let ciphertext = wrap.ciphertext.clone();
+                    let context = context.clone();
                     async move {
                         Ok(kms.decrypt(replica.region(), &replica, &ciphertext, &context).await?.plaintext)
                     }

@@ -88,7 +88,8 @@ impl Expired<'_> {
     /// # Errors
     /// The store fails, or refuses.
     pub fn delete(&self, now_ms: i64) -> Result<u64> {
-        let (place, store) = (&self.chain.place, &self.chain.place.store);
+        let place = &self.chain.place;
+        let store = &self.chain.place.store;
         let mut written: BTreeSet<u64> = self.chain.backups.iter().map(|backup| backup.id).collect();
         let listed = written.clone();
         for folder in FOLDERS.iter().filter(|_| self.trims) {

@@ -88,7 +88,8 @@ impl ObjectWriter {
             )));
         }
         let start = self.bytes.len();
-        let (plain, data) = (start + 4, start + 8);
+        let plain = start + 4;
+        let data = start + 8;
         self.bytes.resize(data + zstd_safe::compress_bound(content.len()), 0);
         let compressed = zstd_safe::compress(&mut self.bytes[data..], content, LEVEL)
             .map_err(|code| ArchiveError::system(zstd_safe::get_error_name(code)))?;
@@ -128,7 +129,8 @@ impl Object {
         if header[8] > SECTIONS_FORMAT {
             return Err(ArchiveError::Newer { name: name.to_owned(), format: header[8].into() });
         }
-        let (mut frames, mut at) = (Vec::new(), HEADER_BYTES);
+        let mut frames = Vec::new();
+        let mut at = HEADER_BYTES;
         while at < bytes.len() {
             let length = u32::from_be_bytes(*bytes[at..].first_chunk().ok_or_else(changed)?) as usize;
             if length < 4 + MAX_TAG_LEN || length > bytes.len() - at - 4 {

@@ -94,7 +94,8 @@ impl Catalog {
         let mut ranges: Vec<RestorableRange> = Vec::new();
         for (chain, backup) in self.backups() {
             let RestorePlan { to_index, to_ms, .. } = RestorePlan::longest(chain, backup);
-            let (from_index, from_ms) = (backup.whole_index, backup.whole_ms);
+            let from_index = backup.whole_index;
+            let from_ms = backup.whole_ms;
             match ranges.last_mut() {
                 _ if to_index < from_index || to_ms <= from_ms => {}
                 Some(last) if from_index <= last.to_index + 1 && from_ms <= last.to_ms => {
@@ -150,7 +151,8 @@ impl Catalog {
             Target::Latest => "the latest state can't be restored".to_owned(),
         };
         for range in self.ranges().iter().rev().take(3) {
-            let (from, to) = (time_text(range.from_ms + 999), time_text(range.to_ms));
+            let from = time_text(range.from_ms + 999);
+            let to = time_text(range.to_ms);
             text += &format!(
                 "; restorable: {from} to {to} (log index {} to {})",
                 range.from_index, range.to_index

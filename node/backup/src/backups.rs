@@ -94,7 +94,8 @@ impl Backups {
         let location =
             record.stores.iter().find(|store| store.id == id).and_then(|store| store.location.as_ref());
         let Some(location) = location else { return Err(refuse("the backup store was changed: retry")) };
-        let (mut stores, private) = (lock(&self.stores), self.keys.access.private_network_active());
+        let mut stores = lock(&self.stores);
+        let private = self.keys.access.private_network_active();
         let is_recorded = |known| record.stores.iter().any(|store| store.location.as_ref() == Some(known));
         let mut kept: Vec<_> =
             stores.iter().filter(|one| one.1 == private && is_recorded(&one.0)).cloned().collect();

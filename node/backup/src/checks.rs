@@ -63,7 +63,8 @@ pub(crate) fn with_key(keys: &[BackupKeyCheck], backup: BackupInfo) -> BackupInf
 
 /// What to tell people of a key that is not known to be good.
 pub(crate) fn key_text(key: &BackupKeyCheck) -> Option<String> {
-    let (cmk, reason) = (&key.cmk_arn, key.check.as_ref().map_or("", |check| &check.reason));
+    let cmk = &key.cmk_arn;
+    let reason = key.check.as_ref().map_or("", |check| &check.reason);
     match outcome(key) {
         CheckOutcome::Good => None,
         CheckOutcome::Bad => Some(format!(

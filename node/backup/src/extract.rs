@@ -88,14 +88,16 @@ impl Extract<'_> {
     }
 
     fn restore(&self, plan: &RestorePlan<'_>) -> Result<Result<Extracted, Absent>> {
-        let (chain, scratch) = (plan.chain.open(self.cmks)?, Scratch::new(self.parent)?);
+        let chain = plan.chain.open(self.cmks)?;
+        let scratch = Scratch::new(self.parent)?;
         let chain =
             self.live.map_or_else(|| chain.clone(), |live| chain.with_tenant_keys(secret_opener(live)));
         let reserve = self.live.map_or(0, |live| live.databases().space().reserve());
         let proceed = |_| self.proceed().and_then(|()| scratch.check_room(reserve));
         let wanted = |engine: &Engine, id, _| engine.databases().id(self.database) == Some(id);
         let state = replay(plan, &chain, &scratch.restoration, wanted, proceed)?;
-        let (engine, index) = (scratch.restoration.engine(), state.index);
+        let engine = scratch.restoration.engine();
+        let index = state.index;
         let Some(database) = engine.databases().id(self.database) else {
             return Ok(Err(Absent {
                 what: if self.collection.is_empty() { "database" } else { "collection" },
@@ -225,7 +227,8 @@ impl Extract<'_> {
         plan: &RestorePlan<'_>,
         ids: &mut BTreeSet<u64>,
     ) -> Result<VecDeque<(u64, i64)>> {
-        let (mut log, mut next) = (LogReader::new(chain, plan.segments.clone()), plan.backup.log_index + 1);
+        let mut log = LogReader::new(chain, plan.segments.clone());
+        let mut next = plan.backup.log_index + 1;
         let mut drops = VecDeque::new();
         while let Some(mut segment) = log.next_segment()? {
             self.proceed()?;

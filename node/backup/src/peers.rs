@@ -58,8 +58,8 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::ReadLogRequest>,
     ) -> Result<Response<pb::ReadLogResponse>, Status> {
         admit(&self.0.member, &request)?;
-        let (engine, from) =
-            (self.0.member.serving().map_err(unavailable)?.engine.clone(), request.get_ref().from_index);
+        let engine = self.0.member.serving().map_err(unavailable)?.engine.clone();
+        let from = request.get_ref().from_index;
         let entries = blocking(move || Ok(engine.log_archive().entries(from, SEGMENT_BYTES)?))
             .await
             .map_err(unavailable)?;

@@ -78,7 +78,9 @@ pub fn replay(
             return Err(ArchiveError::Damaged { name, why: "does not continue the backup" }.into());
         }
         while let Some(entry) = segment.described(state.index + 1) {
-            let (index, term, time_ms) = (state.index + 1, entry.term, entry.time_ms);
+            let index = state.index + 1;
+            let term = entry.term;
+            let time_ms = entry.time_ms;
             if index > plan.to_index || time_ms > plan.to_ms {
                 break 'log;
             }

@@ -88,10 +88,8 @@ pub async fn authorize_explained(
     spec: &Spec,
     arguments: &Arguments<'_>,
 ) -> Result<(), ServiceError> {
-    let (right, own) = (
-        own_right(spec, &call.database, arguments),
-        call.resource(own_collection(spec, arguments).unwrap_or_default()),
-    );
+    let right = own_right(spec, &call.database, arguments);
+    let own = call.resource(own_collection(spec, arguments).unwrap_or_default());
     call.require(right, own).await?;
     authorize_arguments(call, spec.name, right, own, arguments).await
 }

@@ -166,7 +166,8 @@ impl Call {
                 Some(RetryToken::new(session, number))
             }
         };
-        let (max_time, own_deadline) = (max_time(arguments)?, deadline);
+        let max_time = max_time(arguments)?;
+        let own_deadline = deadline;
         let deadline =
             max_time.filter(|limit| !limit.is_zero()).map_or(deadline, |limit| deadline.within(limit));
         let write_concern = WriteConcern::read(arguments)?;
@@ -177,7 +178,8 @@ impl Call {
         };
         let timestamps = EmptyTimestamps { are_kept: arguments.flag("bypassEmptyTsReplacement")? };
         let command_bytes = arguments.source_bytes();
-        let (context, writes) = (context.clone(), AtomicBool::new(false));
+        let context = context.clone();
+        let writes = AtomicBool::new(false);
         Ok(Self {
             context,
             spec,
@@ -328,7 +330,8 @@ impl Call {
     /// # Errors
     /// As [`coffer_access::Access::authorize`].
     pub async fn require(&self, right: Right, on: Resource<'_>) -> Result<(), ServiceError> {
-        let (access, who) = (&self.context.access, &self.caller.identity);
+        let access = &self.context.access;
+        let who = &self.caller.identity;
         if self.spec.has(Trait::Explains) {
             return access.authorize_read(who, self.spec.name, right, on).await;
         }
@@ -406,7 +409,8 @@ impl Call {
         database: &str,
         collection: &str,
     ) -> Result<CollectionOptions, ServiceError> {
-        let (database, collection) = (database.to_owned(), collection.to_owned());
+        let database = database.to_owned();
+        let collection = collection.to_owned();
         let found = self.read("the collection was looked up", move |serving| {
             read::in_database(serving, &database, "look up a collection", |id| {
                 serving.engine.catalogs().collection_definition(id, &collection)
@@ -430,7 +434,8 @@ impl Call {
         F: Future<Output = Result<T, ServiceError>> + Send + 'static,
     {
         // What a transaction writes has no effect before its commit.
-        let (transaction, is_plain) = (self.scope().transaction().cloned(), self.transaction.is_none());
+        let transaction = self.scope().transaction().cloned();
+        let is_plain = self.transaction.is_none();
         self.writes.fetch_or(is_plain, Ordering::Relaxed);
         let result =
             write::begin_in(&self.context, self.deadline, self.token.clone(), transaction, bytes, run)

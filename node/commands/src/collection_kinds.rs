@@ -95,7 +95,8 @@ pub fn read_expiry(arguments: &mut Arguments<'_>) -> Result<Option<i32>, Refusal
 /// The document `timeseries` of `create` and `$out`.
 pub fn read_time_series(options: &Bytes) -> Result<TimeSeries, Refusal> {
     let mut fields = Arguments::read("timeseries", options)?;
-    let (time, meta) = (fields.text("timeField")?, fields.text("metaField")?);
+    let time = fields.text("timeField")?;
+    let meta = fields.text("metaField")?;
     let time = fields.required("timeField", time)?;
     let is_name = |name: &str| {
         !name.is_empty() && !name.starts_with('$') && !name.contains(['.', '\0']) && name != "_id"
@@ -113,11 +114,9 @@ pub fn read_time_series(options: &Bytes) -> Result<TimeSeries, Refusal> {
 
 /// The rest of that document, which `collMod` can change.
 pub fn read_bucketing(mut fields: Arguments<'_>) -> Result<Option<Bucketing>, Refusal> {
-    let (granularity, span, rounding) = (
-        fields.text("granularity")?,
-        fields.number("bucketMaxSpanSeconds")?,
-        fields.number("bucketRoundingSeconds")?,
-    );
+    let granularity = fields.text("granularity")?;
+    let span = fields.number("bucketMaxSpanSeconds")?;
+    let rounding = fields.number("bucketRoundingSeconds")?;
     fields.finish()?;
     if span.into_iter().chain(rounding).any(|seconds| !(1..=31_536_000).contains(&seconds)) {
         return Err(Refusal::argument(
@@ -151,9 +150,13 @@ fn read_clustered(arguments: &mut Arguments<'_>) -> Result<Option<String>, Refus
         return if is_clustered { Err(DocumentError::location(5979703, FORM).into()) } else { Ok(None) };
     }
     let Some(index) = arguments.document("clusteredIndex")? else { return Ok(None) };
-    let (mut fields, of_id) = (Arguments::read("create.clusteredIndex", &index)?, IndexSpec::id_index());
-    let (key, unique, name) = (fields.decoded("key")?, fields.optional_flag("unique")?, fields.text("name")?);
-    let (key, unique): (Document, _) = (fields.required("key", key)?, fields.required("unique", unique)?);
+    let mut fields = Arguments::read("create.clusteredIndex", &index)?;
+    let of_id = IndexSpec::id_index();
+    let key = fields.decoded("key")?;
+    let unique = fields.optional_flag("unique")?;
+    let name = fields.text("name")?;
+    let key: Document = fields.required("key", key)?;
+    let unique = fields.required("unique", unique)?;
     if fields.number("v")?.is_some_and(|version| version != 2) {
         return Err(DocumentError::location(5979704, FORM).into());
     }

@@ -68,7 +68,8 @@ impl Consistency {
             // Members apply only committed entries, so local reads meet `majority`.
             _ => ReadConcern::Local,
         };
-        let (own, is_local) = (Self::new(concern, &requested), concern == ReadConcern::Local);
+        let own = Self::new(concern, &requested);
+        let is_local = concern == ReadConcern::Local;
         // A linearizable read sees all acknowledged writes anyway.
         Ok(Self {
             primary_only: primary && is_local,

@@ -119,8 +119,8 @@ impl First {
         + Send
         + 'static,
     ) -> Result<Reply, ServiceError> {
-        let (given_up, mut rights) =
-            (GivenUp::default(), Rights::of(call, call.right, Namespaces::default())?);
+        let given_up = GivenUp::default();
+        let mut rights = Rights::of(call, call.right, Namespaces::default())?;
         let cancel = given_up.flag();
         let opened = call.read("the first documents were found", move |serving| {
             let mut tail = open(serving, &rights.visible)?;

@@ -104,7 +104,8 @@ impl OpClass {
 
 impl Spec {
     pub(crate) const fn new(name: &'static str, first: Kind, right: Right) -> Self {
-        let (form, class) = (Form::Other, OpClass::Command);
+        let form = Form::Other;
+        let class = OpClass::Command;
         Self { name, right, alias: None, first, fields: &[], unstable: &[], form, class, traits: &[] }
     }
 

@@ -39,7 +39,8 @@ impl Rights {
     /// # Errors
     /// As [`Access::watchable`].
     pub fn of(call: &Call, right: Right, visible: Namespaces) -> Result<Self, ServiceError> {
-        let (access, identity) = (call.context.access.clone(), call.caller.identity.clone());
+        let access = call.context.access.clone();
+        let identity = call.caller.identity.clone();
         let visible = if right == Right::Login { visible } else { Namespaces::all() };
         let mut rights = Self { access, identity, call: call.spec.name, right, visible };
         rights.refresh()?;
@@ -77,7 +78,8 @@ pub fn next_batch(
     if documents == 0 || !tail.watcher().is_due(engine.streams()) {
         return Ok(Vec::new());
     }
-    let (documents, through) = (documents.min(MAX_BATCH_DOCUMENTS), engine.databases().published_index());
+    let documents = documents.min(MAX_BATCH_DOCUMENTS);
+    let through = engine.databases().published_index();
     rights.refresh()?;
     let wanted = Wanted { documents, bytes: MAX_BATCH_BYTES, visible: &rights.visible, through, cancel };
     tail.next_batch(engine.streams(), &wanted).map_err(failed)
@@ -104,7 +106,8 @@ pub async fn await_batch(
     mut tailing: Tailing,
     documents: usize,
 ) -> Result<(Tailing, Vec<Bytes>), ServiceError> {
-    let (context, serving) = (&call.context, call.context.serving()?);
+    let context = &call.context;
+    let serving = call.context.serving()?;
     let wait = if tailing.awaits { call.max_time.unwrap_or(DEFAULT_WAIT) } else { Duration::ZERO };
     // Half, so that there is time to answer.
     let until = Instant::now() + wait.min(call.own_deadline.left() / 2);
@@ -112,7 +115,8 @@ pub async fn await_batch(
     let batch = loop {
         if tailing.tail.watcher().is_due(serving.engine.streams()) {
             let place = context.reads.enter(0, &call.own_deadline).await?;
-            let (engine, cancel) = (serving.engine.clone(), lease.cancel());
+            let engine = serving.engine.clone();
+            let cancel = lease.cancel();
             let batch;
             (tailing, rights, batch) =
                 blocking("the next documents were found", place, &call.own_deadline, move || {

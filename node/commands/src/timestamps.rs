@@ -25,7 +25,8 @@ impl EmptyTimestamps {
         let Some(raw) = RawDocument::from_bytes(&document).ok().filter(|_| may_fill) else {
             return document;
         };
-        let (mut filled, mut end) = (None, 4);
+        let mut filled = None;
+        let mut end = 4;
         for element in raw.iter_elements().map_while(Result::ok) {
             end += 2 + element.key().as_str().len() + element.size();
             if element.element_type() == ElementType::Timestamp
@@ -56,7 +57,8 @@ mod tests {
 
     #[test]
     fn empty_timestamps_at_the_top_get_ascending_times_unless_they_are_kept() {
-        let (empty, set) = (Timestamp { time: 0, increment: 0 }, Timestamp { time: 0, increment: 1 });
+        let empty = Timestamp { time: 0, increment: 0 };
+        let set = Timestamp { time: 0, increment: 1 };
         let given =
             doc! { "_id": empty, "s": "text", "a": empty, "inner": { "t": empty }, "set": set, "b": empty };
         let bytes = Bytes::from(given.to_vec().unwrap());

@@ -115,8 +115,10 @@ pub fn read_privileges(arguments: &mut Arguments<'_>) -> Result<Option<Vec<Privi
 
 fn read_privilege(privilege: &Bytes) -> Result<Privilege, Refusal> {
     let mut fields = Arguments::read("privileges", privilege)?;
-    let (resource, actions) = (fields.document("resource")?, read_texts(&mut fields, "actions")?);
-    let (resource, actions) = (fields.required("resource", resource)?, fields.required("actions", actions)?);
+    let resource = fields.document("resource")?;
+    let actions = read_texts(&mut fields, "actions")?;
+    let resource = fields.required("resource", resource)?;
+    let actions = fields.required("actions", actions)?;
     fields.finish()?;
     if actions.is_empty() {
         return Err(Refusal::argument("the 'actions' of a privilege must not be empty"));
@@ -297,8 +299,10 @@ fn with_restrictions(mut shown: Document, restrictions: &[Restriction]) -> Docum
 }
 
 fn read_name(fields: &mut Arguments<'_>, kind: &str) -> Result<(String, String), Refusal> {
-    let (database, name) = (fields.text("db")?, fields.text(kind)?);
-    let (database, name) = (fields.required("db", database)?, fields.required(kind, name)?);
+    let database = fields.text("db")?;
+    let name = fields.text(kind)?;
+    let database = fields.required("db", database)?;
+    let name = fields.required(kind, name)?;
     validate_database(database)?;
     Ok((database.to_owned(), name.to_owned()))
 }

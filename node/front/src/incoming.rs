@@ -77,7 +77,8 @@ impl Connection {
     /// # Errors
     /// The client has disconnected, or is too slow.
     pub async fn detect(&mut self, limit: Duration) -> io::Result<Protocol> {
-        let (mut deadline, mut first) = (Instant::now() + limit, BytesMut::new());
+        let mut deadline = Instant::now() + limit;
+        let mut first = BytesMut::new();
         loop {
             if timeout_at(deadline, self.read_buf(&mut first)).await?? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -213,7 +214,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_too_many_waits_for_a_place() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, places) = (listener.local_addr().unwrap(), Arc::new(Semaphore::new(1)));
+        let address = listener.local_addr().unwrap();
+        let places = Arc::new(Semaphore::new(1));
         let _clients =
             (TcpStream::connect(address).await.unwrap(), TcpStream::connect(address).await.unwrap());
         let held = accept(&listener, &places).await.unwrap();

@@ -287,7 +287,8 @@ pub(crate) mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let access = unprotected();
-        let (member, rotator) = (access.member.clone(), Rotator::new(access.keys.clone()));
+        let member = access.member.clone();
+        let rotator = Rotator::new(access.keys.clone());
         let context = Context::new(access, SetNames::default());
         let backups = Backups::new(context.clone(), coffer_backup::BackupLimits::default(), String::new());
         let server = spawn(context, rotator, backups, listener.into(), 8).unwrap();

@@ -75,7 +75,8 @@ pub fn cut(message: &str) -> String {
 
 /// How many bytes of a text the first characters have that need no more than `room` in a header.
 fn fitting(characters: impl Iterator<Item = char>, room: usize) -> usize {
-    let (mut taken, mut length) = (0, 0);
+    let mut taken = 0;
+    let mut length = 0;
     for character in characters {
         let mut buffer = [0; 4];
         taken += character.encode_utf8(&mut buffer).bytes().map(encoded_length).sum::<usize>();

@@ -92,7 +92,8 @@ impl Keys {
 
     /// Has the member go to a state that has no data to answer from, and notes in the audit log that it is sealed, or stops.
     pub fn enter(&self, state: MemberState, reason: impl Into<String>) {
-        let (before, reason) = (self.member.state(), reason.into());
+        let before = self.member.state();
+        let reason = reason.into();
         if !self.member.enter(state, reason.clone()) {
             return;
         }

@@ -56,7 +56,8 @@ impl Serving {
             };
             let databases = databases.map_err(|error| ServiceError::in_transaction("commit", &error))?;
             let (last, others) = databases.split_last().ok_or(ServiceError::Internal)?;
-            let (time_ms, retry) = (stamp.time_ms, Some(id.part(0)));
+            let time_ms = stamp.time_ms;
+            let retry = Some(id.part(0));
             let command = Command {
                 format: FORMAT,
                 feature: features.version(),
@@ -75,7 +76,8 @@ impl Serving {
                     _ => unreachable!("a task lends or refuses"),
                 }
             }
-            let (work, trace) = (Work::Commit(commit.clone(), loans), Some(self.log.trace_write()));
+            let work = Work::Commit(commit.clone(), loans);
+            let trace = Some(self.log.trace_write());
             match sequenced(self.sequencers.submit(*last, work, trace)?).await? {
                 Sequenced::Proposed(answer, _) => Ok(applied(answer).await?.applied_index),
                 _ => unreachable!("a commit is proposed or refused"),

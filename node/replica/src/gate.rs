@@ -167,9 +167,11 @@ pub async fn blocking<T: Send + 'static>(
     deadline: &Deadline,
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
-    let (request, meter) = (coffer_memory::current(), Meter::current());
+    let request = coffer_memory::current();
+    let meter = Meter::current();
     let task = tokio::task::spawn_blocking(move || {
-        let (_place, work) = (place, || meter.during(work));
+        let _place = place;
+        let work = || meter.during(work);
         match request {
             Some((account, _)) => account.measure(Mode::Limit, work),
             None => work(),
@@ -236,7 +238,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_gate_lets_another_consumer_in() {
-        let (gate, deadline) = (Gate::new("reads", 4, 0), Deadline::after(Duration::from_secs(5)));
+        let gate = Gate::new("reads", 4, 0);
+        let deadline = Deadline::after(Duration::from_secs(5));
         let _all: Vec<_> = std::iter::from_fn(|| gate.try_enter().ok()).collect();
         assert!(gate.enter(0, &deadline).await.is_err());
         assert!(gate.enter_for(Consumer::of(None, "blog"), 0, &deadline).await.is_ok());

@@ -222,7 +222,8 @@ mod tests {
 
     impl Set {
         fn new() -> Self {
-            let (clocks, now) = ([clock(), clock()], Instant::now());
+            let clocks = [clock(), clock()];
+            let now = Instant::now();
             Self { clocks, term: 1, leader: 0, now, sessions: Vec::new() }
         }
 

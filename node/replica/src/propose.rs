@@ -86,8 +86,10 @@ impl PartialEffect {
 impl Proposer {
     /// The commands of a call.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
-        let (now_ms, seed) = (serving.log.wall_clock().now_ms(), rand::random());
-        let (cluster_time, begun) = (serving.engine.databases().cluster_time().0, PartialEffect::default());
+        let now_ms = serving.log.wall_clock().now_ms();
+        let seed = rand::random();
+        let cluster_time = serving.engine.databases().cluster_time().0;
+        let begun = PartialEffect::default();
         let continuation = Continuation::default();
         Self {
             serving,
@@ -168,7 +170,8 @@ impl Proposer {
         actions: &[Action],
         ordered: bool,
     ) -> Result<Vec<CommandResult>, ServiceError> {
-        let (mut all, mut offered) = (Vec::<CommandResult>::with_capacity(actions.len()), actions.len());
+        let mut all = Vec::<CommandResult>::with_capacity(actions.len());
+        let mut offered = actions.len();
         while all.len() < actions.len() && !(ordered && all.last().is_some_and(|last| last.error.is_some())) {
             let shared = async {
                 let next = actions[all.len()..].iter().take(offered).cloned().collect();
@@ -245,7 +248,8 @@ impl Proposer {
         if let Some(shortage) = coffer_memory::shortage() {
             return Err(refusal(shortage, deadline));
         }
-        let (feature, mut commands) = (serving.features(), Vec::with_capacity(actions.len()));
+        let feature = serving.features();
+        let mut commands = Vec::with_capacity(actions.len());
         for action in actions {
             let command = Command { chained, ..self.stamped(agreed_command(action, feature)?) };
             // No member could send it to another, and nothing behind it would ever be committed.
@@ -345,7 +349,8 @@ pub async fn propose_system(
     action: Action,
     limit: Duration,
 ) -> Result<CommandResult, ServiceError> {
-    let (deadline, command) = (Deadline::after(limit), command(action));
+    let deadline = Deadline::after(limit);
+    let command = command(action);
     let feature = command.feature.max(serving.features().version());
     let commands = vec![Command { feature, skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;

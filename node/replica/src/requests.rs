@@ -114,7 +114,8 @@ impl Requests {
         after_poll: impl Fn(),
         work: impl Future<Output = T>,
     ) -> T {
-        let (mut work, mut queued) = (pin!(work), None);
+        let mut work = pin!(work);
+        let mut queued = None;
         poll_fn(|context| {
             let polled = match weight {
                 Weight::Light => account.measure(Mode::Count, || work.as_mut().poll(context)),

@@ -32,7 +32,8 @@ pub(crate) async fn submit(
     deadline: &Deadline,
     is_measured: bool,
 ) -> Result<Submission, ServiceError> {
-    let (term, trace) = (request.term, is_measured.then(|| serving.log.trace_write()));
+    let term = request.term;
+    let trace = is_measured.then(|| serving.log.trace_write());
     let Some(database) = database_of(&request.commands[0]) else {
         return Ok(Submission::Queued(queue(serving, &request.commands[0], term, trace).await));
     };

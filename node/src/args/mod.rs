@@ -150,7 +150,8 @@ mod tests {
         let manifest: toml::Table = toml::from_str(&repository("node/Cargo.toml")).unwrap();
         let assets = manifest["package"]["metadata"]["deb"]["assets"].as_array().unwrap();
         let installed = assets.iter().map(|asset| {
-            let (from, to) = (asset[0].as_str().unwrap(), asset[1].as_str().unwrap());
+            let from = asset[0].as_str().unwrap();
+            let to = asset[1].as_str().unwrap();
             let name = if to.ends_with('/') { from.rsplit('/').next().unwrap() } else { "" };
             (format!("/{to}{name}"), from.trim_start_matches("../").to_owned())
         });

@@ -85,7 +85,8 @@ pub(crate) async fn carry_out(
             .keys
             .enter(MemberState::Recovering, format!("{form} its data, as ordered for the replica set"));
         let started = Instant::now();
-        let (options, old) = (options.clone(), keyring.clone());
+        let options = options.clone();
+        let old = keyring.clone();
         let stopped = Arc::new(AtomicBool::new(false));
         // A boot that is abandoned, because the customer's key was taken away, takes the rebuild with it.
         let _guard = StopOnDrop(stopped.clone());

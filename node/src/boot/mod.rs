@@ -105,7 +105,8 @@ pub(crate) async fn bring_up(
         return Err(BootError::LogGone { path: options.raft_dir(keyring.raft_generation()) });
     }
     let log = {
-        let (options, keyring) = (options.clone(), keyring.clone());
+        let options = options.clone();
+        let keyring = keyring.clone();
         blocking(move || LogStore::open(&options, &keyring)).await??
     };
     keys.member.set_log(log.clone());
@@ -129,13 +130,16 @@ pub(crate) async fn bring_up(
     };
     keys.member.set_incarnation(incarnation.0);
     {
-        let (trust, keyring, log) = (keys.member.trust().clone(), keyring.clone(), log.clone());
+        let trust = keys.member.trust().clone();
+        let keyring = keyring.clone();
+        let log = log.clone();
         blocking(move || trust.start(&keyring, &log)).await??;
     }
     // Step 14.
     keys.enter(MemberState::Recovering, "replaying the log");
     let engine = {
-        let (keyring, log) = (keyring.clone(), log.clone());
+        let keyring = keyring.clone();
+        let log = log.clone();
         blocking(move || Engine::recover(&options, &keyring, &log)).await??
     };
     coffer_backup::hold_log(&engine, &(&config.backup).into());
@@ -202,7 +206,8 @@ pub(crate) async fn open_keyring(
         return Err(KeystoreError::EncryptionIsOff { path }.into());
     }
     if stored == Some(true) {
-        let (path, ids) = (path.clone(), keys.member.identity().clone());
+        let path = path.clone();
+        let ids = keys.member.identity().clone();
         let options = StorageOptions::new(&config.storage.data_dir);
         blocking(move || remove_readable(&path, &ids, &options)).await??;
     }
@@ -263,7 +268,8 @@ fn show_form(keys: &Keys, keyring: &Keyring) {
 async fn open_plain(keys: &Arc<Keys>, config: &Config, known: bool) -> Result<Keyring, BootError> {
     tracing::warn!("{OFF}");
     let path = config.storage.keystore();
-    let (cluster, id) = (keys.member.identity().cluster_id.clone(), keys.member.identity().member_id);
+    let cluster = keys.member.identity().cluster_id.clone();
+    let id = keys.member.identity().member_id;
     let keyring = blocking(move || match Keyring::open_plain(&path, &cluster, id)? {
         Some(keyring) => Ok(keyring),
         None if known => Err(BootError::KeystoreGone { path }),

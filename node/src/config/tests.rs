@@ -171,8 +171,8 @@ fn logins_to_key_services_come_from_every_layer() {
                 members = [{ id = 1, address = \"127.0.0.1:27101\" }]\n[storage]\ndata_dir = \"data\"\n\
                 [encryption]\ncmk_arn = \"vault://vault/transit/k\"\n[encryption.vault]\nca = \"ca.pem\"";
     assert!(error(text).contains("encryption.vault.role: required"), "{}", error(text));
-    let (role, servers) =
-        (("COFFER_ENCRYPTION__VAULT__ROLE", "coffer"), ("encryption.vault.servers", "[\"https://old:1\"]"));
+    let role = ("COFFER_ENCRYPTION__VAULT__ROLE", "coffer");
+    let servers = ("encryption.vault.servers", "[\"https://old:1\"]");
     let vault = load_with(text, &[role], &[servers]).unwrap().encryption.services().vault;
     assert_eq!(vault.servers, ["https://old:1", "https://vault:8200"]);
     assert!(vault.role == "coffer" && vault.ca.is_absolute());

@@ -47,10 +47,13 @@ async fn answer_all(keys: Arc<Keys>, listener: TcpListener, handle: PrometheusHa
                 continue;
             }
         };
-        let (keys, handle) = (keys.clone(), handle.clone());
+        let keys = keys.clone();
+        let handle = handle.clone();
         tokio::spawn(async move {
             let service = service_fn(move |request: Request<Incoming>| {
-                let (keys, handle, (head, _)) = (keys.clone(), handle.clone(), request.into_parts());
+                let keys = keys.clone();
+                let handle = handle.clone();
+                let (head, _) = request.into_parts();
                 async move { Ok::<_, Infallible>(answer(&keys, &handle, &head.method, &head.uri).await) }
             });
             let connection = http1::Builder::new()

@@ -120,7 +120,8 @@ pub(super) fn take(keys: &Keys) {
     }
     gauge!("coffer_incarnation").set(number(member.incarnation()));
     gauge!("coffer_warnings").set(number(member.warnings().len() as u64));
-    let (memory, usage) = (member.requests().memory(), member.requests().memory().usage());
+    let memory = member.requests().memory();
+    let usage = member.requests().memory().usage();
     gauge!("coffer_request_memory_bytes").set(number(usage.bytes as u64));
     gauge!("coffer_request_memory_limit_bytes").set(number(memory.limit() as u64));
     gauge!("coffer_request_memory_waiting").set(number(usage.waiting as u64));

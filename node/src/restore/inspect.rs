@@ -58,13 +58,14 @@ fn encryption(args: &StoreArgs) -> Result<EncryptionSection, RestoreError> {
 
 fn list(catalog: &Catalog, out: &mut impl Write) -> Result<(), RestoreError> {
     for backup in catalog.infos() {
-        let (kind, tested) = (
-            if backup.full { "full     " } else { "increment" },
-            if backup.tested { ", tested" } else { "" },
-        );
-        let (time, until) = (time_text(backup.time_ms), time_text(backup.kept_until_ms));
+        let kind = if backup.full { "full     " } else { "increment" };
+        let tested = if backup.tested { ", tested" } else { "" };
+        let time = time_text(backup.time_ms);
+        let until = time_text(backup.kept_until_ms);
         let key = if backup.cmk_arn.is_empty() { "NOT ENCRYPTED" } else { &backup.cmk_arn };
-        let (id, index, size) = (backup.id, backup.log_index, ByteSize(backup.data_bytes));
+        let id = backup.id;
+        let index = backup.log_index;
+        let size = ByteSize(backup.data_bytes);
         writeln!(
             out,
             "backup {id}  {time}  {kind}  log index {index}, {size}, kept until {until}{tested}  {key}"
@@ -74,7 +75,8 @@ fn list(catalog: &Catalog, out: &mut impl Write) -> Result<(), RestoreError> {
         catalog.chains.iter().filter_map(|chain| Some(chain.head.role()?.to_string())).collect();
     roles.iter().try_for_each(|role| writeln!(out, "the members used the IAM role {role}"))?;
     for range in catalog.ranges() {
-        let (from, to) = (time_text(range.from_ms + 999), time_text(range.to_ms));
+        let from = time_text(range.from_ms + 999);
+        let to = time_text(range.to_ms);
         writeln!(out, "restorable: {from} to {to} (log index {} to {})", range.from_index, range.to_index)?;
     }
     out.flush()?;
@@ -113,9 +115,12 @@ fn cat(
 }
 
 fn verify(catalog: &Catalog, cmks: &Cmks, out: &mut impl Write) -> Result<(), RestoreError> {
-    let (mut problems, mut unopened) = ([&catalog.problems[..], &catalog.archived].concat(), None);
+    let mut problems = [&catalog.problems[..], &catalog.archived].concat();
+    let mut unopened = None;
     for listed in &catalog.chains {
-        let (id, backups, segments) = (listed.head.id, listed.backups.len(), listed.segments.len());
+        let id = listed.head.id;
+        let backups = listed.backups.len();
+        let segments = listed.segments.len();
         let why = "was deleted or overwritten: restores use its first version (CK0087)";
         let mut found: Vec<_> =
             listed.place.hidden()?.into_iter().map(|name| ArchiveError::Damaged { name, why }).collect();

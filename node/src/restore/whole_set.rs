@@ -24,8 +24,8 @@ use crate::program::load;
 
 pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let config = load(&args.member)?;
-    let (cluster, member) =
-        (config.cluster.cluster_id().expect("it was checked"), config.cluster.member_id());
+    let cluster = config.cluster.cluster_id().expect("it was checked");
+    let member = config.cluster.member_id();
     if config.cluster.own_address().is_none() {
         return Err(RestoreError::Usage(
             "this member is not in cluster.members: a member that joins gets its data from the others"
@@ -103,7 +103,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
 }
 
 fn announce(source: &ClusterId, plan: &RestorePlan<'_>) {
-    let (backup, segments) = (plan.backup, plan.segments.len());
+    let backup = plan.backup;
+    let segments = plan.segments.len();
     let size = bytesize::ByteSize(backup.data_bytes);
     // Progress is no reason to fail.
     let _ = writeln!(
@@ -116,12 +117,14 @@ fn announce(source: &ClusterId, plan: &RestorePlan<'_>) {
 
 /// The member's own keys, under the configured customer key, in the first Region that answers.
 fn create_keyring(config: &Config, cluster: &ClusterId) -> Result<Keyring, RestoreError> {
-    let (path, member, encryption) =
-        (config.storage.keystore(), config.cluster.member_id(), &config.encryption);
+    let path = config.storage.keystore();
+    let member = config.cluster.member_id();
+    let encryption = &config.encryption;
     if !encryption.enabled {
         return Ok(Keyring::create_plain(&path, cluster.clone(), member).map_err(BootError::from)?);
     }
-    let (kms, mut failure) = (source::kms(encryption)?, BootError::NoKey("no key is configured").into());
+    let kms = source::kms(encryption)?;
+    let mut failure = BootError::NoKey("no key is configured").into();
     for cmk in source::replicas(encryption) {
         let params = KeystoreParams {
             cluster: cluster.clone(),

@@ -55,8 +55,8 @@ async fn delayed(to: String) -> String {
             for end in [&client, &server] {
                 end.set_nodelay(true).unwrap();
             }
-            let ((from_client, to_client), (from_server, to_server)) =
-                (client.into_split(), server.into_split());
+            let (from_client, to_client) = client.into_split();
+            let (from_server, to_server) = server.into_split();
             tokio::spawn(carry(from_client, to_server));
             tokio::spawn(carry(from_server, to_client));
         }
@@ -84,7 +84,8 @@ async fn windows_on_a_line_with_latency() {
     let set = ReplicaSet::start_with(1, limits, 1 << 30).await;
     let address = delayed(set.leader().await.address.clone()).await;
     for (round, windows) in WINDOWS.into_iter().enumerate() {
-        let (large, small) = (format!("large{round}"), format!("small{round}"));
+        let large = format!("large{round}");
+        let small = format!("small{round}");
         let client = connect(&address, windows).await;
         let text = "x".repeat((16 << 20) - 100);
         let began = Instant::now();

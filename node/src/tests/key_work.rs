@@ -81,10 +81,12 @@ struct Load {
 
 impl Load {
     fn on(member: &TestMember) -> Self {
-        let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let written = Arc::new(AtomicU64::new(0));
         let mut documents = member.documents();
         let task = tokio::spawn({
-            let (stop, written) = (stop.clone(), written.clone());
+            let stop = stop.clone();
+            let written = written.clone();
             async move {
                 while !stop.load(Ordering::Relaxed) {
                     documents.insert(insert("rows", [doc! {}])).await?;

@@ -48,7 +48,8 @@ async fn a_follower_names_the_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_of_leadership_is_not_lost_while_nobody_waits_for_it() {
     let set = ReplicaSet::start().await;
-    let (follower, leader) = (set.follower().await, set.leader().await);
+    let follower = set.follower().await;
+    let leader = set.leader().await;
     let [mut gained, mut lost, mut regained] =
         [follower, leader, leader].map(|member| LeadershipWatch::new(&member.raft()));
     let term = Some(leader.term());
@@ -123,7 +124,8 @@ async fn leadership_does_not_go_to_a_member_that_was_denied_the_key() {
     let set = ReplicaSet::start().await;
     let leader = set.leader().await;
     let followers: Vec<_> = set.members.iter().filter(|member| member.id != leader.id).collect();
-    let (denied, other) = (followers[0].id, followers[1].id);
+    let denied = followers[0].id;
+    let other = followers[1].id;
     let report = MemberKeysRecord { member_id: denied, denial_pending: true, ..MemberKeysRecord::default() };
     let serving = leader.member.serving().unwrap();
     let kind = SystemKind::MemberKeys as u32;

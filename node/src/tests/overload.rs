@@ -25,7 +25,8 @@ async fn writes_beyond_the_line_are_refused_and_the_places_come_back() {
             documents.insert(request).await
         })
     });
-    let (mut done, mut refused) = (0, 0);
+    let mut done = 0;
+    let mut refused = 0;
     for answer in futures::future::join_all(calls.collect::<Vec<_>>()).await {
         match answer.unwrap() {
             Ok(_) => done += 1,

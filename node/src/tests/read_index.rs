@@ -12,7 +12,8 @@ use super::{ReplicaSet, TestMember, insert, until};
 /// A leader with one document, a follower, and a member that is cut off. Nobody starts an election or a round of heartbeats.
 async fn quiet(set: &ReplicaSet) -> [&TestMember; 3] {
     set.members.iter().for_each(|member| member.raft().runtime_config().elect(false));
-    let (leader, follower) = (set.leader().await, set.follower().await);
+    let leader = set.leader().await;
+    let follower = set.follower().await;
     leader.documents().insert(insert("rows", [doc! {}])).await.unwrap();
     set.applied_everywhere(leader.last_index()).await;
     leader.raft().runtime_config().heartbeat(false);

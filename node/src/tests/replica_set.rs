@@ -133,7 +133,10 @@ impl ReplicaSet {
         let cmk = LocalKmsAdmin::new(&folder.path().join("kms")).create(&region(), multi_region).unwrap();
         let cluster = ClusterId::generate();
         let wall_ms = Arc::new(AtomicI64::new(now_ms()));
-        let (members, disks, keyed, works) = (Vec::new(), BTreeMap::new(), false, false);
+        let members = Vec::new();
+        let disks = BTreeMap::new();
+        let keyed = false;
+        let works = false;
         Self {
             cluster,
             members,

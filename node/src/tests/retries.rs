@@ -137,7 +137,8 @@ async fn a_retry_is_refused_whose_first_try_went_with_its_database() {
     let batch = || {
         let one = doc! { "q": { "_id": "c" }, "u": { "$inc": { "n": 1 } } };
         let command = doc! { "update": "counters", "updates": [one.clone(), one] };
-        let (database, retry_token) = ("shop".to_owned(), token(2, 1));
+        let database = "shop".to_owned();
+        let retry_token = token(2, 1);
         RunCommandRequest { database, command: bson(command), retry_token, ..RunCommandRequest::default() }
     };
     documents.run_command(batch()).await.unwrap();

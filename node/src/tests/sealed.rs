@@ -32,7 +32,8 @@ async fn a_sealed_member_says_so_and_why() {
         server::spawn(commands.clone(), Rotator::new(keys), super::backups_of(commands), listener.into(), 10)
             .unwrap();
     let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect_lazy();
-    let (mut documents, mut admin) = (DocumentsClient::new(channel.clone()), AdminClient::new(channel));
+    let mut documents = DocumentsClient::new(channel.clone());
+    let mut admin = AdminClient::new(channel);
 
     member.enter(MemberState::Sealed, "the key is disabled");
     let check = |status: Status| {

@@ -18,7 +18,8 @@ const QUICK: Duration = Duration::from_secs(2);
 async fn followers_with_slow_disks_depose_nobody_and_hold_up_no_read() {
     let set = ReplicaSet::start_on_simulated_disks().await;
     let leader = set.leader().await;
-    let (id, term) = (leader.id, leader.term());
+    let id = leader.id;
+    let term = leader.term();
     let mut documents = leader.documents();
     documents.insert(insert("rows", [doc! { "_id": 0 }])).await.unwrap();
     set.applied_everywhere(leader.last_index()).await;

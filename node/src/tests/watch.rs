@@ -59,7 +59,8 @@ async fn end(responses: &mut Responses) -> Result<Option<WatchResponse>, Status>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_starts_after_what_was_written_and_resumes_on_a_follower() {
     let set = ReplicaSet::start().await;
-    let (leader, follower) = (set.leader().await, set.follower().await);
+    let leader = set.leader().await;
+    let follower = set.follower().await;
     write(leader, 0..1).await;
     let refused = watch(follower, rows()).await.unwrap_err();
     assert_eq!(reason(&refused).0, reasons::NOT_LEADER, "only the leader knows what was acknowledged");

@@ -50,7 +50,8 @@ impl Member {
         let kms = LocalKmsAdmin::new(&kms_dir);
         let region = Region::parse("eu-central-1").unwrap();
         let cmk = kms.create(&region, true).unwrap();
-        let (port, metrics) = (reserve_address().unwrap().port(), reserve_address().unwrap().port());
+        let port = reserve_address().unwrap().port();
+        let metrics = reserve_address().unwrap().port();
         let mut member = Self { dir, kms, cmk, settings: Vec::new(), metrics, port };
         let cluster = coffer_keyring::ClusterId::generate().to_string();
         let members = format!("[{{ id = 1, address = '127.0.0.1:{port}' }}]");

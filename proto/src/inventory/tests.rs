@@ -53,7 +53,9 @@ fn no_all_clear_rests_on_what_was_not_seen() {
     list.keys[0].set_replicas(&[HOME.to_owned()], 2000);
     assert!(is_clear(&list));
 
-    let (mut failed, mut wider, mut plain) = (list.clone(), list.clone(), list.clone());
+    let mut failed = list.clone();
+    let mut wider = list.clone();
+    let mut plain = list.clone();
     failed.keys[0].replica_mut(HOME).error_code = "AccessDeniedException".to_owned();
     wider.keys[0].replica_mut(REPLICA);
     plain.unencrypted.push(KeyUse::backups("/store", false, 1, 0));
@@ -68,7 +70,8 @@ fn no_all_clear_rests_on_what_was_not_seen() {
 
 #[test]
 fn the_newest_state_of_each_replica_wins_whichever_member_saw_it() {
-    let (mut ahead, mut behind) = (under(HOME, 9), under(REPLICA, 8));
+    let mut ahead = under(HOME, 9);
+    let mut behind = under(REPLICA, 8);
     see(&mut ahead, HOME, "Enabled", 1);
     see(&mut ahead, REPLICA, "Disabled", 4);
     see(&mut behind, HOME, "Disabled", 3);

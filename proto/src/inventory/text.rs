@@ -79,8 +79,10 @@ pub fn summary(inventory: &KeyInventory) -> String {
     let having = |outcome: Outcome| -> Vec<_> {
         all().filter(|one| one.closed().outcome() == outcome).map(|one| one.arn.as_str()).collect()
     };
-    let (open, unknown) = (having(Outcome::Bad), having(Outcome::Unknown));
-    let (count, closed) = (all().count(), inventory.closed());
+    let open = having(Outcome::Bad);
+    let unknown = having(Outcome::Unknown);
+    let count = all().count();
+    let closed = inventory.closed();
     let mut sentences = Vec::new();
     if count == 0 {
         sentences.push("No key is in use.".to_owned());
@@ -89,11 +91,13 @@ pub fn summary(inventory: &KeyInventory) -> String {
         sentences.push(format!("None of these keys and replicas could open data at {}.", time(checked_ms)));
     }
     if !open.is_empty() {
-        let (some, arns) = (open.len(), open.join(", "));
+        let some = open.len();
+        let arns = open.join(", ");
         sentences.push(format!("{some} of {count} keys and replicas can still open data: {arns}."));
     }
     if !unknown.is_empty() {
-        let (some, arns) = (unknown.len(), unknown.join(", "));
+        let some = unknown.len();
+        let arns = unknown.join(", ");
         sentences.push(format!(
             "{some} of {count} keys and replicas could not be checked, and may open data: {arns}."
         ));

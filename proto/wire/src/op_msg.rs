@@ -116,7 +116,8 @@ pub struct Documents {
 impl Documents {
     /// Checks the length of every document.
     fn new(bytes: Bytes) -> Result<Self, MsgError> {
-        let (mut rest, mut count) = (&bytes[..], 0);
+        let mut rest = &bytes[..];
+        let mut count = 0;
         while !rest.is_empty() {
             rest = &rest[document_len(rest).ok_or(MsgError::Document)?..];
             count += 1;
@@ -191,7 +192,8 @@ impl Msg {
                 return Err(MsgError::Checksum);
             }
         }
-        let (mut command, mut sequences) = (None, Vec::new());
+        let mut command = None;
+        let mut sequences = Vec::new();
         while let Ok(kind) = rest.try_get_u8() {
             match kind {
                 0 if command.is_some() => return Err(MsgError::Commands),

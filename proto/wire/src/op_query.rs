@@ -62,7 +62,8 @@ impl Query {
 fn split(body: &[u8]) -> Option<(&str, &[u8])> {
     let (_flags, rest) = body.split_first_chunk::<4>()?;
     let end = rest.iter().position(|byte| *byte == 0)?;
-    let (namespace, rest) = (std::str::from_utf8(&rest[..end]).ok()?, &rest[end + 1..]);
+    let namespace = std::str::from_utf8(&rest[..end]).ok()?;
+    let rest = &rest[end + 1..];
     let (_skip_and_return, rest) = rest.split_first_chunk::<8>()?;
     let (query, fields) = rest.split_at(document_len(rest)?);
     (fields.is_empty() || document_len(fields) == Some(fields.len())).then_some((namespace, query))

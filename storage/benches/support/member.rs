@@ -85,7 +85,8 @@ impl Member {
 
     /// Applies `count` commands, one entry each; answers how long that took without making them.
     pub fn apply(&mut self, count: u64, mut make: impl FnMut() -> Command) -> Duration {
-        let (mut left, mut taken) = (count, Duration::ZERO);
+        let mut left = count;
+        let mut taken = Duration::ZERO;
         while left > 0 {
             let now = left.min(CHUNK);
             let entries: Vec<_> = (0..now)
@@ -140,7 +141,8 @@ fn entry(index: u64, command: Bytes) -> Entry {
 
 fn keyring(dir: &TempDir, form: Form) -> Keyring {
     let cluster = ClusterId::parse("6a4d2f0e-5b1c-4e7a-9f3d-2c8b7a6e5d4c").expect("a cluster id");
-    let (member, path) = (MemberId(1), dir.path().join("keyring/keystore.json"));
+    let member = MemberId(1);
+    let path = dir.path().join("keyring/keystore.json");
     if form == Form::Plain {
         return Keyring::create_plain(&path, cluster, member).expect("a keystore");
     }

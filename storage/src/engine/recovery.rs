@@ -146,7 +146,8 @@ impl Recovery<'_> {
     /// committed.
     fn open_written_from(&self, start: u64) -> Result<(), StorageError> {
         let log_end = self.databases.log().last_log_id().map_or(0, |id| id.index + 1);
-        let (mut next, mut written) = (start, BTreeSet::new());
+        let mut next = start;
+        let mut written = BTreeSet::new();
         while next < log_end {
             let entries = self.databases.log().read_entries(next, log_end, REPLAY_BUDGET)?;
             for entry in &entries {

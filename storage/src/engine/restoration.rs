@@ -246,8 +246,11 @@ impl Restoration {
             .databases()
             .applied()
             .ok_or_else(|| StorageError::Snapshot("it has no log id".to_owned()))?;
-        let (term, index) = (*last.leader_id + 1, last.index + 1);
-        let (id, admin, mut batch) = (log_id(term, index), engine.databases().admin()?, Changes::default());
+        let term = *last.leader_id + 1;
+        let index = last.index + 1;
+        let id = log_id(term, index);
+        let admin = engine.databases().admin()?;
+        let mut batch = Changes::default();
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
         let kept = [
@@ -314,7 +317,8 @@ impl DatabaseLoader<'_> {
     }
 
     fn begin_records(&self) -> Result<Box<Loader>, StorageError> {
-        let (databases, id) = (self.engine.databases(), self.id);
+        let databases = self.engine.databases();
+        let id = self.id;
         databases.keyring().create_database(id, id.0)?;
         let keys = Arc::new(RingKeys::new(databases.keyring().clone(), KeyOwner::Database(id)));
         Ok(Box::new(Loader::create(databases.opener(), &databases.dir(id), keys)?))
@@ -334,7 +338,8 @@ impl DatabaseLoader<'_> {
     /// # Errors
     /// The disk fails, or a record is unreadable.
     pub fn finish(mut self) -> Result<(), StorageError> {
-        let (engine, id) = (self.engine, self.id);
+        let engine = self.engine;
+        let id = self.id;
         let loader = match self.intake.take() {
             Some(Intake::Records(loader)) => loader,
             None => self.begin_records()?,

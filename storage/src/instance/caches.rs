@@ -86,7 +86,8 @@ impl Caches {
 
 /// Divides `room`: nobody gets less than it wants while another one gets more. The last one has what is left over.
 fn shares(mut room: usize, wanted: &[usize]) -> Vec<usize> {
-    let (mut order, mut shares) = (Vec::from_iter(0..wanted.len()), vec![0; wanted.len()]);
+    let mut order = Vec::from_iter(0..wanted.len());
+    let mut shares = vec![0; wanted.len()];
     order.sort_by_key(|at| wanted[*at]);
     for (served, at) in order.into_iter().enumerate() {
         shares[at] = wanted[at].min(room / (wanted.len() - served));
@@ -119,7 +120,8 @@ mod tests {
         let db = opener
             .open(OpenKind::Database, &root.path().join("d"), std::sync::Arc::new(NoKeys), true)
             .unwrap();
-        let (caches, keys) = (&opener.caches, || (0..8000).map(|number| format!("d{number}").into_bytes()));
+        let caches = &opener.caches;
+        let keys = || (0..8000).map(|number| format!("d{number}").into_bytes());
         caches.balance();
         keys().for_each(|key| db.put(key, [0; 1024]).unwrap());
         db.flush().unwrap();

@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn a_range_deletes_earlier_keys_and_no_later_ones() {
-        let (mut earlier, mut later) = (Changes::default(), Changes::default());
+        let mut earlier = Changes::default();
+        let mut later = Changes::default();
         [b"a", b"b", b"d"].into_iter().for_each(|key| earlier.put(&key[..], &b"old"[..]));
         later.delete_range(b"b".to_vec(), b"d".to_vec());
         later.put(&b"c"[..], &b"new"[..]);

@@ -26,7 +26,8 @@ mod tests {
     #[test]
     fn compression_pauses_for_random_bytes_and_needs_no_setting_to_be_read() {
         const BLOCKS: u64 = 2000;
-        let (root, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let root = tempfile::tempdir().unwrap();
+        let mut random = coffer_testkit::seeded();
         let values: Vec<[u8; 4096]> =
             (0..2 * BLOCKS).map(|number| if number < BLOCKS { random.random() } else { [7; 4096] }).collect();
         let mut options = Options::default();

@@ -103,8 +103,10 @@ mod tests {
 
     #[test]
     fn a_gap_hides_no_key_of_any_version() {
-        let (mut random, gaps) = (coffer_testkit::seeded(), Gaps::default());
-        let (mut versions, mut used) = (vec![BTreeSet::<Vec<u8>>::new()], 0);
+        let mut random = coffer_testkit::seeded();
+        let gaps = Gaps::default();
+        let mut versions = vec![BTreeSet::<Vec<u8>>::new()];
+        let mut used = 0;
         for version in 1..5000 {
             let put: BTreeSet<Vec<u8>> =
                 (0..random.random_range(0..3)).map(|_| vec![random.random_range(0..200)]).collect();

@@ -22,7 +22,8 @@ pub fn set_db_options(db: &DB, options: &[(&str, &str)]) -> io::Result<()> {
     let names = strings(|(name, _)| (*name).to_owned())?;
     let values = strings(|(_, value)| (*value).to_owned())?;
     let pointers = |texts: &[CString]| -> Vec<*const c_char> { texts.iter().map(|t| t.as_ptr()).collect() };
-    let (name_pointers, value_pointers) = (pointers(&names), pointers(&values));
+    let name_pointers = pointers(&names);
+    let value_pointers = pointers(&values);
     let count = i32::try_from(options.len()).map_err(io::Error::other)?;
     let mut error: *mut c_char = ptr::null_mut();
     // SAFETY: the database is open while it is borrowed; both arrays contain `count` terminated strings that outlive
@@ -50,9 +51,12 @@ pub fn end_manual_compactions(db: &DB) {
 /// # Errors
 /// RocksDB's.
 pub fn approximate_size(db: &DB, lower: &[u8], upper: &[u8]) -> io::Result<u64> {
-    let (lower_pointer, lower_length) = (lower.as_ptr().cast::<c_char>(), lower.len());
-    let (upper_pointer, upper_length) = (upper.as_ptr().cast::<c_char>(), upper.len());
-    let (mut size, mut error) = (0, ptr::null_mut());
+    let lower_pointer = lower.as_ptr().cast::<c_char>();
+    let lower_length = lower.len();
+    let upper_pointer = upper.as_ptr().cast::<c_char>();
+    let upper_length = upper.len();
+    let mut size = 0;
+    let mut error = ptr::null_mut();
     // SAFETY: the database is open while it is borrowed; there is one range, whose keys outlive the call; `size` has
     // space for one number and `error` for one pointer; the options are destroyed once, after their last use.
     unsafe {

@@ -172,7 +172,8 @@ mod tests {
 
     #[test]
     fn entries_land_in_tables_of_the_last_level() {
-        let (root, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let root = tempfile::tempdir().unwrap();
+        let mut random = coffer_testkit::seeded();
         let opener = Opener::new(&StorageOptions::small(root.path()), false);
         for (count, tables) in [(0, 0..1), (1, 1..2), (10_000_u32, 4..12)] {
             let dir = root.path().join(count.to_string());

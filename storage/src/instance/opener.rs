@@ -351,7 +351,8 @@ mod tests {
 
     #[test]
     fn threads_create_the_same_directory_at_once() {
-        let (root, start) = (tempfile::tempdir().unwrap(), Barrier::new(4));
+        let root = tempfile::tempdir().unwrap();
+        let start = Barrier::new(4);
         for round in 0..20 {
             let dir = root.path().join(format!("{round}/a/b"));
             thread::scope(|scope| {

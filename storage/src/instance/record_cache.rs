@@ -235,11 +235,13 @@ mod tests {
 
     #[test]
     fn every_version_reads_its_own_values() {
-        let (mut random, records) =
-            (coffer_testkit::seeded(), CachedRecords::new(&RecordCache::new(1 << 20)));
-        let (mut versions, mut hits) = (vec![BTreeMap::<Vec<u8>, Vec<u8>>::new()], 0);
+        let mut random = coffer_testkit::seeded();
+        let records = CachedRecords::new(&RecordCache::new(1 << 20));
+        let mut versions = vec![BTreeMap::<Vec<u8>, Vec<u8>>::new()];
+        let mut hits = 0;
         for version in 1..5000 {
-            let (mut changes, mut data) = (Changes::default(), versions[version - 1].clone());
+            let mut changes = Changes::default();
+            let mut data = versions[version - 1].clone();
             let key = vec![b"dh"[random.random_range(0..2)], random.random_range(0..10)];
             match random.random_range(0..100) {
                 0 => {
@@ -275,7 +277,8 @@ mod tests {
     #[test]
     fn instances_share_the_memory_but_no_records() {
         let cache = RecordCache::new(1 << 20);
-        let (one, other) = (CachedRecords::new(&cache), CachedRecords::new(&cache));
+        let one = CachedRecords::new(&cache);
+        let other = CachedRecords::new(&cache);
         let keys = || (0..10_000).map(|number| format!("d{number}").into_bytes());
         keys().for_each(|key| one.fill(&key, Some(&[0; 1024]), 1));
         let mut trim = Changes::default();
@@ -291,7 +294,8 @@ mod tests {
 
     #[test]
     fn a_large_record_is_kept_only_for_lending_and_until_a_write() {
-        let (records, large) = (CachedRecords::new(&RecordCache::new(8 << 20)), vec![0; 2 * MAX_BYTES]);
+        let records = CachedRecords::new(&RecordCache::new(8 << 20));
+        let large = vec![0; 2 * MAX_BYTES];
         records.fill(b"d", Some(&large), 1);
         assert_eq!(records.get(b"d", 1), None);
         records.fill_for_lending(b"d", Some(&large), 1);

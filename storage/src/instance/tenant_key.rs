@@ -79,7 +79,8 @@ impl HeldKey {
     /// # Errors
     /// The system has no random data.
     pub fn seal(&self, section: &mut Section, time_ms: i64) -> Result<(), StorageError> {
-        let ((key, key_version), database_id) = (self.key.read().clone(), section.database_id);
+        let (key, key_version) = self.key.read().clone();
+        let database_id = section.database_id;
         let encode = |bytes: &mut Vec<u8>| section.encode(bytes).expect("a vector grows");
         let bytes = key
             .seal_section(key_version, DatabaseId(database_id), section.encoded_len(), encode)
@@ -94,7 +95,8 @@ impl HeldKey {
     /// # Errors
     /// It was changed or moved.
     pub fn open(&self, database: DatabaseId, sealed: &SealedSection) -> Result<Section, WireError> {
-        let (key, what) = (self.key.read().0.clone(), "a sealed section");
+        let key = self.key.read().0.clone();
+        let what = "a sealed section";
         let bytes = key.open_section(sealed.key_version, database, &sealed.bytes).ok_or_else(|| {
             WireError::Inconsistent { what, why: "the tenant's key does not open it".to_owned() }
         })?;

@@ -90,7 +90,8 @@ impl Step {
 
 /// Runs `steps` until the disk fails. Returns the contents that it may have afterwards: from the last durable one on.
 fn live(fixture: &Fixture, disk: &SimDisk, steps: &[Step]) -> Vec<Content> {
-    let (mut content, mut possible) = (Content::default(), vec![Content::default()]);
+    let mut content = Content::default();
+    let mut possible = vec![Content::default()];
     let Ok(mut log) = fixture.open(disk) else { return possible };
     for step in steps {
         step.change(&mut content);
@@ -113,7 +114,8 @@ fn live(fixture: &Fixture, disk: &SimDisk, steps: &[Step]) -> Vec<Content> {
 
 #[test]
 fn the_power_may_be_cut_at_every_operation() {
-    let (steps, seed) = (script(), seeds::seed());
+    let steps = script();
+    let seed = seeds::seed();
     for fixture in Fixture::both() {
         let before = fixture.new_disk();
         for cut in 0.. {
@@ -146,7 +148,8 @@ fn the_first_failure_is_final_and_a_start_stores_what_it_finds() {
     for fixture in Fixture::both() {
         let disk = fixture.new_disk();
         let mut log = fixture.open(&disk).unwrap();
-        let (op, path_contains) = (Some(OpKind::Sync), "segment".to_owned());
+        let op = Some(OpKind::Sync);
+        let path_contains = "segment".to_owned();
         disk.inject(Fault { kind: FaultKind::Eio, op, path_contains, after: 0, times: 1 });
         Step::Append(1, 0, 10_000).run(&mut log).unwrap();
         assert!(log.sync().is_err() && log.sync().is_err() && log.failed().borrow().is_some());
@@ -181,7 +184,8 @@ fn a_flipped_bit_is_an_error_or_has_no_effect() {
         for path in whole.files() {
             let bytes = whole.kill().read_file(&path).unwrap();
             for at in 0..bytes.len() {
-                let (disk, mut bytes) = (whole.kill(), bytes.clone());
+                let disk = whole.kill();
+                let mut bytes = bytes.clone();
                 bytes[at] ^= 1 << (at % 8);
                 disk.write_file(&path, bytes);
                 match fixture.open(&disk).and_then(|log| Content::of(&log)) {

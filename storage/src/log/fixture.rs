@@ -63,7 +63,9 @@ impl Content {
     pub(super) fn of(log: &LogStore) -> Result<Self, StorageError> {
         let entries = log.read_present(.., u64::MAX)?;
         assert_eq!(log.last_log_id(), entries.last().map(|entry| entry.log_id).or(log.purged()));
-        let (vote, committed, purged) = (log.vote(), log.committed(), log.purged());
+        let vote = log.vote();
+        let committed = log.committed();
+        let purged = log.purged();
         Ok(Self { vote, committed, purged, checkpoint: log.checkpoint(1), entries })
     }
 }

@@ -39,7 +39,8 @@ fn first_format(fixture: &Fixture, lacking: Option<u64>) -> (SimDisk, Content) {
     db.flush_wal(true).unwrap();
     drop(db);
     fixture.keyring.next_incarnation().unwrap();
-    let (committed, purged) = (Some(id(1, 17)), Some(id(1, 4)));
+    let committed = Some(id(1, 17));
+    let purged = Some(id(1, 4));
     (disk, Content { vote: Some(vote), committed, purged, checkpoint: Some(checkpoint(9)), entries })
 }
 

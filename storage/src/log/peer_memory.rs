@@ -143,7 +143,8 @@ fn merge(known: &mut PeerStamp, heard: &PeerStamp) -> bool {
         known.incarnation = heard.incarnation;
         changed = true;
     }
-    let (known_vote, heard_vote) = (vote_order(known.vote.as_ref()), vote_order(heard.vote.as_ref()));
+    let known_vote = vote_order(known.vote.as_ref());
+    let heard_vote = vote_order(heard.vote.as_ref());
     if heard_vote > known_vote {
         known.vote = heard.vote;
         known.flushed = heard.flushed;

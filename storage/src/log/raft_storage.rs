@@ -88,7 +88,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             self.synced().await?;
         }
         let taken = Instant::now();
-        let (mut count, mut bytes, mut traces) = (0, 0, Vec::new());
+        let mut count = 0;
+        let mut bytes = 0;
+        let mut traces = Vec::new();
         {
             let state = &mut *self.inner.writable()?;
             for mut entry in entries {

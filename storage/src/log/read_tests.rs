@@ -147,7 +147,8 @@ fn an_entry_counts_as_flushed_by_its_term_too() {
 fn a_vote_waits_for_the_disk_and_its_confirmation_does_not() {
     let disk = SimDisk::new(64 << 20);
     let mut log = open(&disk);
-    let (vote, confirmed) = (Vote::new(2, 3), Vote::new_committed(2, 3));
+    let vote = Vote::new(2, 3);
+    let confirmed = Vote::new_committed(2, 3);
     disk.hold_syncs("/raft");
     assert!(log.save_vote(&vote).now_or_never().is_none());
     assert_eq!(log.vote(), None, "nobody is told before it is stored");

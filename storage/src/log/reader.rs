@@ -43,7 +43,8 @@ impl PinnedEntries {
         budget: u64,
     ) -> Result<Self, StorageError> {
         let mut pinned = Self { runs: Vec::new(), held: Vec::new(), budget };
-        let (mut next, stored_end) = (start, recent.first().map_or(end, |first| first.min(end)));
+        let mut next = start;
+        let stored_end = recent.first().map_or(end, |first| first.min(end));
         if next < stored_end {
             let stored = files.stored();
             let bytes = stored.bytes_from(start);
@@ -70,7 +71,8 @@ impl PinnedEntries {
             return Ok(self.held);
         }
         let held = self.held.iter().map(|entry| Ok(wire::entry_to_pb(entry)));
-        let (mut entries, mut used) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut used = 0;
         for entry in self.runs.iter().flat_map(entries_of).chain(held) {
             let entry = entry?;
             used += entry.encoded_len() as u64;

@@ -50,7 +50,8 @@ impl LogStore {
         let dir = &self.inner.files.dir;
         let (number, segment) = dir.create(Phase::Closed)?;
         let mut writer = SegmentWriter::new(segment.clone())?;
-        let (mut moved, mut synced) = (MovedRuns { to_segment: number, ..MovedRuns::default() }, 0);
+        let mut moved = MovedRuns { to_segment: number, ..MovedRuns::default() };
+        let mut synced = 0;
         for run in runs {
             if is_stopping() {
                 return dir.remove(number, Phase::Closed).map(|()| false);

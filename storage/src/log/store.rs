@@ -94,7 +94,8 @@ impl LogStore {
         });
         let (queue, receiver) = mpsc::channel();
         let (remove, to_remove) = mpsc::channel();
-        let (writer, shared) = (SyncThread::new(inner.clone(), appender, remove), inner.clone());
+        let writer = SyncThread::new(inner.clone(), appender, remove);
+        let shared = inner.clone();
         let threads = vec![
             thread("log-sync", move || writer.run(&receiver))?,
             thread("log-purge", move || sync_thread::remove_unused(&shared, &to_remove))?,
@@ -157,7 +158,8 @@ impl LogStore {
         let first = end(self.purged());
         let stored = self.inner.files.stored();
         // The first entry that must stay.
-        let (mut low, mut high) = (first, limit);
+        let mut low = first;
+        let mut high = limit;
         while low < high {
             let middle = low + (high - low) / 2;
             if stored.bytes_from(middle + 1) >= keep { low = middle + 1 } else { high = middle }

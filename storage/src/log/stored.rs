@@ -114,8 +114,10 @@ impl StoredLog {
         let LogState { runs, last, .. } = &self.state;
         let from = runs.partition_point(|run| run.first <= start).saturating_sub(1);
         (from..runs.len()).map_while(move |place| {
-            let (run, after) = (runs[place], runs.get(place + 1).map_or(self::end(*last), |next| next.first));
-            let (start, end) = (start.max(run.first), end.min(after));
+            let run = runs[place];
+            let after = runs.get(place + 1).map_or(self::end(*last), |next| next.first);
+            let start = start.max(run.first);
+            let end = end.min(after);
             let segment = self.segments.get(&run.segment).filter(|_| start < end)?.clone();
             Some(PinnedRun { number: run.segment, segment, offset: run.offset, start, end })
         })

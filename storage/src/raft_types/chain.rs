@@ -136,8 +136,11 @@ mod tests {
 
     #[test]
     fn a_gap_in_one_chain_of_a_proposal_breaks_the_others() {
-        let (one, other) = (Chain::default(), Chain::default());
-        let (refused, both, later) = (link(&[&one]), link(&[&one, &other]), link(&[&other]));
+        let one = Chain::default();
+        let other = Chain::default();
+        let refused = link(&[&one]);
+        let both = link(&[&one, &other]);
+        let later = link(&[&other]);
         drop(refused);
         assert!(!both.admit(1) && other.is_broken() && !later.admit(2));
     }

@@ -164,7 +164,8 @@ impl KeyMaintenance {
         });
         // The end that was recorded may have been truncated since.
         drop.through = drop.through.min(end.max(drop.index));
-        let (through, asked) = (drop.through, drop.asked);
+        let through = drop.through;
+        let asked = drop.asked;
         let patient = drop.since.elapsed() < patience
             || self.engine.sending().is_progressing_towards(through, patience);
         let purged = self.log.purged().is_some_and(|id| id.index >= through);

@@ -42,8 +42,8 @@ pub fn rebuild_form(
     stopped: &AtomicBool,
 ) -> Result<Keyring, StorageError> {
     let disk = &*options.disk;
-    let (old_data, old_log) =
-        (options.generation_dir(old.generation().0), options.raft_dir(old.raft_generation()));
+    let old_data = options.generation_dir(old.generation().0);
+    let old_log = options.raft_dir(old.raft_generation());
     let copied = {
         // Both remove the remains of a failed attempt.
         let log = LogStore::open(options, &old)?;

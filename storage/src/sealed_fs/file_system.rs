@@ -185,7 +185,8 @@ impl FileSystem {
             return Ok(Box::new(PlainWriter::new(file, path.to_owned(), 0)));
         };
         keys.current().ok_or_else(|| SealedFsError::NoCurrentKey { path: path.to_owned() })?;
-        let (kind, prefix) = (FileKind::for_new(path), random::<8>(path)?);
+        let kind = FileKind::for_new(path);
+        let prefix = random::<8>(path)?;
         let file = self.open(path, OpenMode::Create)?;
         let NewHeader { header, key, cipher } = write_header(&**keys, &*file, path, kind)?;
         let path = path.to_owned();

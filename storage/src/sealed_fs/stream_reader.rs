@@ -169,7 +169,9 @@ pub(super) fn find_mark(
 pub(super) fn logical_len(file: &dyn DiskFile, path: &std::path::Path) -> Result<u64> {
     let mut window = ReadBuffer::default();
     let physical = file.size().map_err(|e| SealedFsError::io("size", path, e))?;
-    let (mut at, mut len, mut index) = (HEADER_LEN as u64, 0u64, 0u32);
+    let mut at = HEADER_LEN as u64;
+    let mut len = 0u64;
+    let mut index = 0u32;
     while at + FRAME_HEAD as u64 <= physical {
         let bytes = window.get(file, path, at, FRAME_HEAD)?;
         let Some(head) = FrameHead::decode(bytes, at) else { break };

@@ -74,7 +74,8 @@ fn documents(engine: &Engine, database: u64) -> Result<BTreeMap<String, Counter>
             let numbers = document.get_array("counted").ok();
             let counted = numbers.into_iter().flatten().filter_map(bson::Bson::as_i32).collect();
             let id = document.get("_id").map(bson::Bson::to_string).unwrap_or_default();
-            let (n, tag) = (document.get_i32("n").unwrap_or(i32::MIN), document.get_i32("tag").ok());
+            let n = document.get_i32("n").unwrap_or(i32::MIN);
+            let tag = document.get_i32("tag").ok();
             found.insert(id, Counter { n, counted, tag });
         }
     }

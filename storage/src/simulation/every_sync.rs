@@ -97,7 +97,8 @@ fn run(set: &mut ReplicaSet) -> Step {
     set.elect(LEADER)?;
     let all = [LAGGING, 3];
     write(set, &all, &[plain(create_database("kept")), plain(create_database("gone"))])?;
-    let (kept, gone) = (1, 2);
+    let kept = 1;
+    let gone = 2;
     write(set, &all, &writes(kept, 0..3))?;
     write(set, &all, &writes(gone, 0..2))?;
     for id in VICTIMS {

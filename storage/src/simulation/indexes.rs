@@ -34,7 +34,9 @@ fn compare(
     collection: CollectionId,
     index: &Index,
 ) -> Result<Result<(), String>, StorageError> {
-    let (mut whole, mut needed, mut multikey) = (BTreeSet::new(), BTreeSet::new(), 0);
+    let mut whole = BTreeSet::new();
+    let mut needed = BTreeSet::new();
+    let mut multikey = 0;
     let built_through = index.record.build.as_ref().map(|build| &build.built_through);
     for item in instance.with_prefix(&Key::documents(collection)) {
         let (key, value) = item?;

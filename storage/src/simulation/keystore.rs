@@ -54,7 +54,8 @@ pub fn keystore(seed: u64) -> Result<Stats, Failure> {
 }
 
 pub(super) fn keystore_on(seed: u64, disk: SimDisk) -> Result<Stats, Failure> {
-    let (mut trace, mut stats) = (Trace::default(), Stats::default());
+    let mut trace = Trace::default();
+    let mut stats = Stats::default();
     one_life(seed, disk, &mut trace, &mut stats).map_err(|what| Failure {
         seed,
         what,

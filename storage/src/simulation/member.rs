@@ -51,7 +51,8 @@ impl Member {
         let disk = SimDisk::new(DISK_BYTES);
         let made = disk.create_dir(Path::new(DATA_DIR)).and_then(|()| Disk::sync_dir(&disk, Path::new("/")));
         made.map_err(|error| error.to_string())?;
-        let (tail, promised) = (Tail::default(), Promised::default());
+        let tail = Tail::default();
+        let promised = Promised::default();
         let mut member = Self { id, disk, life: None, held: false, tail, promised };
         match member.start(&Truth::default()) {
             Ok(()) | Err(Stop::PowerIsOff) => Ok(member),

@@ -314,7 +314,8 @@ impl ReplicaSet {
         self.stats.count("starts");
         member.start(&self.truth)?;
         let life = member.life()?;
-        let (vote, end) = (life.log.vote(), life.log_end());
+        let vote = life.log.vote();
+        let end = life.log_end();
         self.trace.note(format!("  it has a log before {end} and the vote {vote:?}"));
         if let Some(vote) = vote.filter(|vote| restores_leader() && self.leader.is_none() && vote.committed)
             && vote.leader_id.voted_for == id
@@ -386,7 +387,8 @@ impl ReplicaSet {
 
     fn round_to_converge(&mut self) -> Step {
         for id in 1..=self.members.len() as u64 {
-            let (seed, member) = (self.rng.random(), self.member(id));
+            let seed = self.rng.random();
+            let member = self.member(id);
             member.disk.cut_power_at(u64::MAX);
             if !member.is_up() {
                 if member.disk.is_off() {

@@ -95,7 +95,8 @@ impl ReplicaSet {
         if end <= self.truth.end() {
             return Ok(());
         }
-        let (id, term) = (leader.id, leader.term);
+        let id = leader.id;
+        let term = leader.term;
         let member = &self.members[&id];
         if !member.is_up() || member.id_at(end - 1)?.is_none_or(|last| *last.leader_id != term) {
             return Ok(());
@@ -110,7 +111,8 @@ impl ReplicaSet {
     /// Sends missing entries to a follower, or a snapshot if the leader has purged them.
     pub(super) fn send_to(&mut self, follower: u64) -> Step {
         let Some(leader) = &self.leader else { return Ok(()) };
-        let (id, term) = (leader.id, leader.term);
+        let id = leader.id;
+        let term = leader.term;
         if follower == id || !self.members[&id].is_up() || !self.members[&follower].is_up() {
             return Ok(());
         }
@@ -136,7 +138,8 @@ impl ReplicaSet {
     /// The first index to send to the follower, all earlier ones being equal; `None` if the leader has purged it.
     fn next_match(&self, leader: u64, follower: u64) -> Step<Option<u64>> {
         let Some(known) = &self.leader else { return Ok(None) };
-        let (leader, to) = (&self.members[&leader], &self.members[&follower]);
+        let leader = &self.members[&leader];
+        let to = &self.members[&follower];
         let purged = leader.life()?.log.purged().map_or(0, |purged| purged.index + 1);
         let covered = to.life()?.log.purged().map_or(0, |purged| purged.index + 1);
         let mut next = known.next.get(&follower).copied().unwrap_or(0).min(leader.life()?.log_end());
@@ -211,7 +214,8 @@ impl ReplicaSet {
         self.stats.count("snapshots sent");
         let patience = self.rng.random_bool(0.15).then(|| self.rng.random_range(1..6));
         let vote = Vote::new_committed(self.members[&id].term(), id);
-        let (from, engine) = (&self.members[&id], self.members[&follower].life()?.engine.clone());
+        let from = &self.members[&id];
+        let engine = self.members[&follower].life()?.engine.clone();
         let received = match carry_over(&snapshot, &vote, &engine, patience) {
             // Dropping a database during the transfer aborts it: a later view is complete.
             Err(Broken::Sending(StorageError::DatabaseNotFound(_))) => return Ok(()),

@@ -14,7 +14,8 @@ const SEEDS: u64 = 60;
 /// Runs seeds on more threads than processors: they mostly wait for the threads of their databases.
 fn all(seeds: impl Iterator<Item = u64> + Debug + Send, run: fn(u64) -> Result<Stats, Failure>) -> Stats {
     println!("seeds {seeds:?}; each is repeated with COFFER_TEST_SEED");
-    let (seeds, all) = (Mutex::new(seeds), Mutex::new(Stats::default()));
+    let seeds = Mutex::new(seeds);
+    let all = Mutex::new(Stats::default());
     std::thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {

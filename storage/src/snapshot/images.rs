@@ -202,7 +202,8 @@ impl Draft {
     }
 
     fn link_all(&mut self, databases: &Databases) -> Result<(), StorageError> {
-        let (slot, dir) = (self.slot.clone(), databases.dir(self.slot.id()));
+        let slot = self.slot.clone();
+        let dir = databases.dir(self.slot.id());
         // Before the files, which its parts then follow.
         self.backlog = slot.lock().map(|lock| lock.backlog().clone()).unwrap_or_default();
         self.backlog.note_ahead(databases.ahead_until());
@@ -225,7 +226,8 @@ impl Draft {
     }
 
     fn take_halves(&mut self, databases: &Databases) -> Result<(), StorageError> {
-        let (keyring, owner) = (databases.keyring(), KeyOwner::Database(self.slot.id()));
+        let keyring = databases.keyring();
+        let owner = KeyOwner::Database(self.slot.id());
         self.image.conversion = keyring.tenant_of(self.slot.id()).and_then(|mark| mark.conversion);
         self.image.halves =
             keyring.versions(owner).into_iter().filter_map(|version| keyring.get(owner, version)).collect();
@@ -238,7 +240,8 @@ impl Draft {
 
     fn store(&mut self, databases: &Databases) -> Result<(), StorageError> {
         let half = self.image.halves.last().expect("an image has a half").clone();
-        let (disk, dir) = (databases.opener().disk().clone(), self.image.dir.clone());
+        let disk = databases.opener().disk().clone();
+        let dir = self.image.dir.clone();
         self.backlog.store(&BacklogFiles { disk, keys: Some(Arc::new(FixedKey::new(half))), dir })?;
         self.image.note.backlog = Some(self.backlog.note());
         Ok(())

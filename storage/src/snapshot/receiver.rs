@@ -128,7 +128,8 @@ impl SnapshotReceiver {
         if self.received.len() as u64 >= self.expected {
             return Err(StorageError::Snapshot("there are more databases than announced".to_owned()));
         }
-        let (databases, dir) = (self.engine.databases(), self.staged.dir.join(database_dir(DatabaseId(id))));
+        let databases = self.engine.databases();
+        let dir = self.staged.dir.join(database_dir(DatabaseId(id)));
         let (intake, key) = match head {
             Some(head) => {
                 databases.check_takes_images()?;
@@ -169,7 +170,8 @@ impl SnapshotReceiver {
     }
 
     fn finish_records(&self, id: DatabaseId, loader: Loader) -> Result<CheckpointDatabase, StorageError> {
-        let (db, dir) = (loader.finish()?, self.staged.dir.join(database_dir(id)));
+        let db = loader.finish()?;
+        let dir = self.staged.dir.join(database_dir(id));
         db.cancel_all_background_work(true);
         let instance = Arc::new(DatabaseInstance::new(id, &dir, db, self.engine.databases().opener())?);
         if id == ADMIN && stored_membership(&instance)? != self.meta.last_membership {

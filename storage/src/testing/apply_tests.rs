@@ -102,7 +102,8 @@ fn a_window_bounds_an_entry_and_says_where_to_go_on() {
     let (_dir, mut node, db) = node();
     node.run(insert(db, "c", &numbered(0..25)));
     let mut after = Vec::new();
-    let (mut matched, mut entries) = (0, 0);
+    let mut matched = 0;
+    let mut entries = 0;
     loop {
         let mut part = update(db, "c", doc! {"even": true}, doc! {"$set": {"seen": true}});
         (part.multi, part.window) = (true, window(&after, 10));

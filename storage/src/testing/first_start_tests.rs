@@ -171,7 +171,8 @@ fn a_later_start_may_end_at_any_operation() {
 /// The first snapshot of a joining member.
 fn join(disk: &SimDisk, view: &SnapshotSource) {
     let Ok(node) = start(disk) else { return };
-    let (mut receiver, mut received) = (None, None);
+    let mut receiver = None;
+    let mut received = None;
     let sent = view.send_messages(&Vote::new_committed(9, 2), |message| {
         let taken = match message.body {
             Some(Body::Header(header)) => {

@@ -132,7 +132,8 @@ fn entries_and_commands_of_version_one_are_still_read_and_written() {
     check("entry_command", &entry(log_entry::Payload::Command(vec![1, 2, 3].into())));
 
     use command::Action;
-    let (database_id, name) = (5, "shop".to_owned());
+    let database_id = 5;
+    let name = "shop".to_owned();
     let collection = "orders".to_owned();
     check("create_database", &command(Action::CreateDatabase(CreateDatabase { name: name.clone() })));
     check(
@@ -258,7 +259,8 @@ fn records_and_commands_of_feature_version_four_are_still_read_and_written() {
             backlog: None,
         },
     );
-    let (database_id, name) = (5, "shop".to_owned());
+    let database_id = 5;
+    let name = "shop".to_owned();
     let drop = DropDatabase { name, database_id, keep_sessions: true, ..DropDatabase::default() };
     check("drop_database_4", &Command { feature: 4, ..later_command(Action::DropDatabase(drop)) });
     let target = CollectionDefinition {
@@ -282,7 +284,8 @@ fn records_and_commands_of_feature_version_four_are_still_read_and_written() {
 #[test]
 fn commands_of_feature_version_three_are_still_read_and_written() {
     use command::Action;
-    let (database_id, name) = (5, "orders".to_owned());
+    let database_id = 5;
+    let name = "orders".to_owned();
     let by_name = IndexReference { name: "a_1".to_owned(), key_pattern: Default::default() };
     let by_keys = IndexReference { name: String::new(), key_pattern: empty_document() };
     let check = |file: &str, action| check(file, &later_command(action));

@@ -32,7 +32,8 @@ pub fn prepare(node: &mut TestNode) -> [u64; 2] {
 pub fn command(rng: &mut ChaCha8Rng, databases: [u64; 2], step: u64) -> Command {
     let db = databases[usize::from(rng.random_ratio(1, 10))];
     let collection = ["plain", "plain", "indexed", "unique"][rng.random_range(0..4)];
-    let (id, n) = (step as i64 / 8 + rng.random_range(0..3), step as i64 / 8 + rng.random_range(0..3));
+    let id = step as i64 / 8 + rng.random_range(0..3);
+    let n = step as i64 / 8 + rng.random_range(0..3);
     let action = match rng.random_range(0..40) {
         0 => Action::Update(update(db, collection, doc! {"_id": id}, doc! {"$inc": {"m": 1}})),
         1 => insert(db, collection, &[doc! {"_id": id, "n": [n, -n - 1]}]),
@@ -65,7 +66,8 @@ pub fn stored(node: &TestNode, db: u64, prefix: &[u8]) -> Vec<impl PartialEq + u
 #[test]
 fn together_or_alone_makes_no_difference() {
     seeds::each(4, |seed| {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), ChaCha8Rng::seed_from_u64(seed));
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let [mut alone, mut together] = [1, 2].map(|id| TestNode::open(dir.path(), id));
         let databases = prepare(&mut alone);
         assert_eq!(prepare(&mut together), databases);
@@ -78,7 +80,8 @@ fn together_or_alone_makes_no_difference() {
             .collect();
         let expected: Vec<_> =
             entries.iter().map(|entry| alone.engine.applier().apply(entry).unwrap().0).collect();
-        let (engine, mut results) = (&together.engine, Vec::new());
+        let engine = &together.engine;
+        let mut results = Vec::new();
         let group = entries.iter().map(|entry| (Committed::new(entry), entry.log_id));
         let applied = engine.applier().apply_all(group, |log_id, outcome| {
             assert!(engine.databases().applied() >= Some(log_id), "it is answered before it can be read");

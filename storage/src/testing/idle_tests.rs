@@ -50,8 +50,8 @@ fn a_closed_one_is_listed_and_opened_by_whoever_asks() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
     node.run_command(with_retry(insert(a, "c", &[doc! { "_id": 2 }]), 1, 1, 0, 77_000));
-    let (listed, time) =
-        (node.engine.catalogs().list_databases().unwrap(), node.engine.sessions().newest_log_time().unwrap());
+    let listed = node.engine.catalogs().list_databases().unwrap();
+    let time = node.engine.sessions().newest_log_time().unwrap();
     assert!(close_idle(&node, a));
     assert_eq!(open(&node), [b]);
     let shown = node.engine.catalogs().list_databases().unwrap();

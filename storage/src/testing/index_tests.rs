@@ -316,7 +316,8 @@ fn indexes_go_with_their_collection() {
         all.into_iter().find(|collection| collection.name == name).map(|collection| collection.uuid)
     };
     let rename = |from: &str, to: &str, drop_target| {
-        let (name, to) = (from.to_owned(), to.to_owned());
+        let name = from.to_owned();
+        let to = to.to_owned();
         Action::RenameCollection(RenameCollection { database_id: db, name, to, drop_target, target: None })
     };
     let before = uuid(&node, "one");
@@ -375,7 +376,8 @@ fn a_rename_replaces_only_the_target_that_it_expects() {
         node.run(insert(db, "from", &[doc! {"_id": "new"}]));
         let target = Some(node.engine.catalogs().collection_definition(DatabaseId(db), "to").unwrap());
         run_all(&mut node, meanwhile);
-        let (name, to) = ("from".to_owned(), "to".to_owned());
+        let name = "from".to_owned();
+        let to = "to".to_owned();
         let rename = RenameCollection { database_id: db, name, to, drop_target: true, target };
         assert_eq!(code(&node.run(Action::RenameCollection(rename))), expected, "{what}");
         let left = find(&node, db, "from", doc! {}, |_| ()).unwrap().len();

@@ -193,7 +193,8 @@ fn a_log_behind_an_installed_snapshot_is_mended_before_anybody_asks() {
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
     crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
     assert_eq!(follower.log.last_log_id(), None, "openraft has not purged the log yet");
-    let (options, keyring) = (follower.engine.databases().options().clone(), follower.keyring.clone());
+    let options = follower.engine.databases().options().clone();
+    let keyring = follower.keyring.clone();
     follower.crash();
     // Peers are queried when only the log is open: it must report everything that was acknowledged.
     let log = crate::LogStore::open(&options, &keyring).unwrap();

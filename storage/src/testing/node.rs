@@ -31,7 +31,8 @@ const CLUSTER: &str = "6a4d2f0e-5b1c-4e7a-9f3d-2c8b7a6e5d4c";
 
 /// Opens or creates the keystore of member `id` in `dir`.
 pub fn keyring(dir: &Path, id: u64) -> Keyring {
-    let (cluster, cmk) = (ClusterId::parse(CLUSTER).unwrap(), TestCmk::in_dir(&dir.join("kms")));
+    let cluster = ClusterId::parse(CLUSTER).unwrap();
+    let cmk = TestCmk::in_dir(&dir.join("kms"));
     let path = dir.join(format!("member-{id}/keyring/keystore.json"));
     let opened = cmk.keyring(&path, cluster, MemberId(id), Arc::new(RealDisk));
     futures::executor::block_on(opened).unwrap()
@@ -39,7 +40,8 @@ pub fn keyring(dir: &Path, id: u64) -> Keyring {
 
 /// Opens or creates the keystore of member `id` in `dir`, without encryption.
 pub fn plain_keyring(dir: &Path, id: u64) -> Keyring {
-    let (cluster, member) = (ClusterId::parse(CLUSTER).unwrap(), MemberId(id));
+    let cluster = ClusterId::parse(CLUSTER).unwrap();
+    let member = MemberId(id);
     let path = dir.join(format!("member-{id}/keyring/keystore.json"));
     match Keyring::open_plain(&path, &cluster, member).unwrap() {
         Some(keyring) => keyring,

@@ -193,8 +193,10 @@ fn on_off_and_on_again_with_everything_carried_over() {
 /// Snapshots from the leader and restores load their data in the same way.
 #[test]
 fn a_read_snapshot_of_loaded_data_keeps_what_is_deleted_and_compacted_later() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), SimDisk::new(1 << 30));
-    let (options, old) = (options(dir.path(), &disk), || plain_keyring(dir.path(), 1));
+    let dir = tempfile::tempdir().unwrap();
+    let disk = SimDisk::new(1 << 30);
+    let options = options(dir.path(), &disk);
+    let old = || plain_keyring(dir.path(), 1);
     let mut node = TestNode::try_open_with(options.clone(), old()).unwrap();
     fill(&mut node);
     node.crash();
@@ -202,8 +204,8 @@ fn a_read_snapshot_of_loaded_data_keeps_what_is_deleted_and_compacted_later() {
     let change = change(dir.path(), &old, 1);
     rebuild_form(&options, old, change, &GOES_ON).unwrap();
     let mut node = TestNode::try_open_with(options, keyring(dir.path(), 1)).unwrap();
-    let (id, snapshot) =
-        (node.engine.databases().id("a").unwrap(), node.engine.databases().read_snapshot(None));
+    let id = node.engine.databases().id("a").unwrap();
+    let snapshot = node.engine.databases().read_snapshot(None);
     assert_eq!(node.run(Action::Delete(delete(id.0, "c", doc! {}))).deleted, 30);
     node.engine.databases().compact(id, "c").unwrap();
     let state = snapshot.read(node.engine.databases(), "a").unwrap();
@@ -234,7 +236,8 @@ fn one_life(seed: u64) {
         drop((old, result));
         disk = if rng.random_bool(0.5) { disk.power_loss(seed ^ life) } else { disk.kill() };
         let keyring = present_keyring(dir.path(), encrypted);
-        let (generation, raft) = (keyring.generation().0, keyring.raft_generation().0);
+        let generation = keyring.generation().0;
+        let raft = keyring.raft_generation().0;
         let node = TestNode::try_open_with(options(dir.path(), &disk), keyring)
             .unwrap_or_else(|error| panic!("life {life}, switched {switched}: {error}"));
         assert_eq!(seen(&node), before, "life {life}, switched {switched}");
@@ -314,7 +317,8 @@ fn a_change_does_not_hide_that_the_log_is_lost() {
 fn only_copies_that_can_be_in_the_clear_go_before_the_key_is_given() {
     let dir = tempfile::tempdir().unwrap();
     let options = StorageOptions::small(dir.path());
-    let (own, log) = (Generation(5), RaftGeneration(1));
+    let own = Generation(5);
+    let log = RaftGeneration(1);
     let all = || {
         let data = (3..8).map(|generation| options.generation_dir(generation));
         data.chain((0..4).map(|log| options.raft_dir(RaftGeneration(log)))).collect::<Vec<_>>()

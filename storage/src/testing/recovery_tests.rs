@@ -37,8 +37,9 @@ fn everything_committed_is_replayed_after_a_crash_and_a_checkpoint_shortens_it()
     node.run(Action::Update(update(a, "c", doc! {"_id": 3}, doc! {"$set": {"n": 1}})));
     node.run(Action::Delete(delete(a, "c", doc! {"_id": {"$gt": 15}})));
     node.commit();
-    let (before_a, before_b, applied) =
-        (hashes(&node, a), hashes(&node, b), node.engine.databases().applied());
+    let before_a = hashes(&node, a);
+    let before_b = hashes(&node, b);
+    let applied = node.engine.databases().applied();
     node.crash();
     let node = TestNode::open(dir.path(), 1);
     assert_eq!(node.engine.databases().checkpoint_index(), checkpoint);

@@ -102,7 +102,8 @@ impl ReplicaSet {
         for (id, Running { node, raft }) in &self.members {
             self.maintenance.entry(*id).or_insert_with(|| {
                 let (stop, stopped) = watch::channel(false);
-                let (engine, log) = (node.engine.clone(), node.log.clone());
+                let engine = node.engine.clone();
+                let log = node.log.clone();
                 (stop, KeyMaintenance::spawn_with(engine, log, raft.clone(), stopped, patience))
             });
         }

@@ -86,7 +86,8 @@ fn search(rng: &mut ChaCha8Rng, db: u64, step: u64) -> Action {
     let collection = ["plain", "indexed", "unique"][rng.random_range(0..3)];
     let filter = doc! {"n": {"$gte": step as i64 / 8 - rng.random_range(0..4)}};
     let sort = [doc! {}, doc! {"n": 1}, doc! {"n": -1}, doc! {"$natural": -1}];
-    let (sort, multi) = (bytes(&sort[rng.random_range(0..4)]), rng.random_ratio(1, 4));
+    let sort = bytes(&sort[rng.random_range(0..4)]);
+    let multi = rng.random_ratio(1, 4);
     match rng.random_range(0..3) {
         0 => Action::Delete(DeleteDocuments {
             sort,
@@ -104,7 +105,8 @@ fn search(rng: &mut ChaCha8Rng, db: u64, step: u64) -> Action {
 #[test]
 fn effects_on_pending_effects_equal_commands_that_members_evaluate() {
     seeds::each(3, |seed| {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), ChaCha8Rng::seed_from_u64(seed));
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let [mut old, mut new] = [1, 2].map(|id| TestNode::open(dir.path(), id));
         let [databases, _] = [&mut old, &mut new].map(|node| {
             node.append(EntryPayload::Blank);
@@ -347,7 +349,8 @@ fn readers_see_no_write_before_its_index() {
         .map(|id| leader.evaluate(insert(leader.db, "c", &[doc! {"_id": id, "s": "x".repeat(50_000)}])).0);
     let proposals: Vec<_> = inserts.collect();
     let entries: Vec<_> = proposals.into_iter().map(|proposal| leader.append(proposal)).collect();
-    let (engine, first) = (&leader.node.engine, entries[0].log_id.index);
+    let engine = &leader.node.engine;
+    let first = entries[0].log_id.index;
     let read = || {
         let (count, index) = engine.queries().count(FindQuery::new(DatabaseId(leader.db), "c")).unwrap();
         assert_eq!(count, index + 1 - first);

@@ -47,7 +47,8 @@ fn collection() -> Watched {
 
 pub(super) fn request(watched: Watched, start: Start) -> StreamRequest {
     let shape = Shape { after: FullDocument::Image(Image::Off), before: Image::Off, is_expanded: false };
-    let (pipeline, variables) = (Vec::new(), Arc::default());
+    let pipeline = Vec::new();
+    let variables = Arc::default();
     StreamRequest { watched, start, shape, pipeline, variables, splits: false, cluster: [7; 16] }
 }
 
@@ -181,7 +182,8 @@ fn a_stream_resumes_after_every_event_also_after_a_crash() {
 #[test]
 fn writes_to_other_collections_wake_nobody_and_still_move_the_token() {
     let mut member = Member::new();
-    let (mut stream, engine) = (member.watch(collection(), Start::Now), member.node.engine.clone());
+    let mut stream = member.watch(collection(), Start::Now);
+    let engine = member.node.engine.clone();
     let before = stream.resume_token();
     member.insert(member.a, "other", [1]);
     member.insert(member.b, "c", [1]);
@@ -229,7 +231,8 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
     const HOUR: i64 = 3_600_000;
     let mut member = Member::new();
     // Far from the cluster times.
-    let (a, start) = (member.a, 1_700_000_000_000);
+    let a = member.a;
+    let start = 1_700_000_000_000;
     for hour in 0..10 {
         let document = doc! {"_id": hour, "pad": "x".repeat(20_000)};
         member.run_with(insert(a, "c", &[document]), |command| command.now_ms = start + hour * HOUR);
@@ -256,7 +259,8 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
 fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
     const DAY: i64 = 86_400_000;
     let mut member = Member::new();
-    let (a, start) = (member.a, 1_700_000_000_000);
+    let a = member.a;
+    let start = 1_700_000_000_000;
     for (id, days) in [(1, 365), (2, 0), (3, 2)] {
         member.run_with(insert(a, "c", &[doc! {"_id": id}]), |command| command.now_ms = start + days * DAY);
     }
@@ -273,13 +277,12 @@ fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
 #[test]
 fn the_drop_of_a_database_reaches_only_those_who_have_read_everything() {
     let mut member = Member::new();
-    let (a, database) = (member.a, || Watched::Database("a".to_owned()));
+    let a = member.a;
+    let database = || Watched::Database("a".to_owned());
     let mut slow = member.watch(database(), Start::Now);
     member.insert(a, "c", [1]);
-    let (mut quiet, mut missing) = (
-        member.watch(collection(), Start::Now),
-        member.watch(Watched::Collection("a".to_owned(), "missing".to_owned()), Start::Now),
-    );
+    let mut quiet = member.watch(collection(), Start::Now);
+    let mut missing = member.watch(Watched::Collection("a".to_owned(), "missing".to_owned()), Start::Now);
     member.insert(a, "d", [2]);
     let last = token(member.events(database(), from_the_start()).unwrap().last().unwrap());
     let [mut own, mut set] = [database(), Watched::Set].map(|watched| member.watch(watched, Start::Now));
@@ -302,7 +305,8 @@ fn the_drop_of_a_database_reaches_only_those_who_have_read_everything() {
 #[test]
 fn changes_of_the_catalog_are_expanded_events_and_a_rename_ends_the_streams_of_both_names() {
     let mut member = Member::new();
-    let (database_id, name) = (member.a, || "c".to_owned());
+    let database_id = member.a;
+    let name = || "c".to_owned();
     member.insert(database_id, "c", [1]);
     member.node.run(create_indexes(database_id, "c", &[doc! {"key": {"n": 1}, "name": "n"}]));
     build_all(&mut member.node, 10);
@@ -329,7 +333,8 @@ fn changes_of_the_catalog_are_expanded_events_and_a_rename_ends_the_streams_of_b
 #[test]
 fn a_large_event_comes_in_fragments_that_can_be_resumed_or_not_at_all() {
     let mut member = Member::new();
-    let (database_id, text) = (member.a, |letter: &str| letter.repeat(9 << 20));
+    let database_id = member.a;
+    let text = |letter: &str| letter.repeat(9 << 20);
     member.node.run(insert(database_id, "c", &[doc! {"_id": 1, "text": text("x")}]));
     let images = ModifyCollection {
         database_id,

@@ -38,7 +38,8 @@ struct Way {
 
 /// Sends an update in parts, as a leader does.
 fn run_parts(node: &mut TestNode, mut action: UpdateDocuments, documents: u32) -> (CommandResult, Way) {
-    let (mut sum, mut way) = (CommandResult::default(), Way::default());
+    let mut sum = CommandResult::default();
+    let mut way = Way::default();
     let mut after = Vec::new();
     loop {
         action.window = window(&after, documents);
@@ -48,7 +49,8 @@ fn run_parts(node: &mut TestNode, mut action: UpdateDocuments, documents: u32) -
         if let Some(position) = after.strip_prefix(&[1]) {
             way.scans = ScanPosition::decode(position).unwrap().scans.len();
         }
-        let (matched, modified) = (sum.matched + result.matched, sum.modified + result.modified);
+        let matched = sum.matched + result.matched;
+        let modified = sum.modified + result.modified;
         sum = CommandResult { matched, modified, ..result };
         if after.is_empty() || sum.error.is_some() || (!action.multi && matched > 0) {
             return (sum, way);
@@ -330,7 +332,8 @@ fn a_position_is_of_the_ranges_that_it_was_in() {
         {"$or": [{"k": {"$gte": 1000, "$lt": 1_000_000}, "x": 1}, {"k": {"$lt": 1000}, "y": 1}]},
         {"$or": [{"k": {"$gte": 0, "$lt": 1000}, "z": 1}, {"k": {"$gte": 1000}, "w": 1}]},
     ]};
-    let (mut after, mut deleted) = (Vec::new(), 0);
+    let mut after = Vec::new();
+    let mut deleted = 0;
     loop {
         let part = DeleteDocuments { window: window(&after, 1), ..delete(db, "c", all.clone()) };
         let result = node.run(Action::Delete(part));

@@ -98,10 +98,12 @@ fn removal(name: &str) -> Action {
 
 /// The number of events that a stream of the whole set has from the first entry on, or the code of its refusal.
 fn events(node: &TestNode) -> Result<usize, i32> {
-    let (streams, visible) = (node.engine.streams(), Namespaces::all());
+    let streams = node.engine.streams();
+    let visible = Namespaces::all();
     let read = || {
         let request = super::stream_tests::request(Watched::Set, Start::At(ClusterTime(0).timestamp()));
-        let (through, cancel) = (node.engine.databases().published_index(), &Cancel::default());
+        let through = node.engine.databases().published_index();
+        let cancel = &Cancel::default();
         let wanted = Wanted { documents: 1000, bytes: 1 << 20, visible: &visible, through, cancel };
         ChangeStream::open(streams, request, &visible)?.next_batch(streams, &wanted)
     };
@@ -110,7 +112,8 @@ fn events(node: &TestNode) -> Result<usize, i32> {
 
 /// A leader with the tenant's key, and the id of the tenant's database.
 fn leader(dir: &Path) -> (TestNode, Owner, u64) {
-    let (mut node, owner) = (TestNode::open(dir, 1), Owner::new(dir));
+    let mut node = TestNode::open(dir, 1);
+    let owner = Owner::new(dir);
     let blank = node.append(EntryPayload::Blank);
     node.engine.applier().apply(&blank).unwrap();
     assert_eq!(code(&node.run(tenant(ACME.0, "acme", &["acme_*"]))), 0);
@@ -173,8 +176,8 @@ fn neither_the_log_nor_the_members_own_key_shows_a_document_or_a_collection() {
     node.run(Action::DropCollection(DropCollection { database_id: database, name: MARKER.to_owned() }));
     node.engine.databases().checkpoint().unwrap();
     for (id, opens) in [(DatabaseId(plain), true), (DatabaseId(database), false)] {
-        let (disk, half) =
-            (&**node.engine.databases().opener().disk(), node.keyring.current(KeyOwner::Database(id)));
+        let disk = &**node.engine.databases().opener().disk();
+        let half = node.keyring.current(KeyOwner::Database(id));
         let files = sealed_files(disk, &node.engine.databases().dir(id)).unwrap();
         assert!(files.iter().any(|file| file.path.extension().is_some_and(|found| found == "sst")));
         for file in files.iter().filter(|file| file.key_version.is_some()) {
@@ -226,7 +229,8 @@ fn a_lock_refuses_only_its_tenant_and_ends_with_its_last_reader() {
 #[test]
 fn a_snapshot_from_before_a_backlog_is_too_old_after_it() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, owner, database), mut follower) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
     write(&mut leader, database, 1);
     replicate(&leader, &mut follower);
     let early = follower.engine.databases().read_snapshot(None);
@@ -241,7 +245,8 @@ fn a_snapshot_from_before_a_backlog_is_too_old_after_it() {
 #[test]
 fn log_time_and_a_drop_are_the_same_without_the_key() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, _, database), mut follower) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, _, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
     let retried = with_retry(insert(database, "c", &[doc! { "_id": 1 }]), 7, 3, 0, 77_000);
     leader.run_command(Command { feature: FEATURE, ..retried });
     replicate(&leader, &mut follower);
@@ -353,8 +358,8 @@ fn a_lock_leaves_nothing_in_the_caches_and_no_stream_passes_it() {
 #[test]
 fn a_new_version_locks_a_member_that_lacks_it_and_replaces_all_files() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, mut owner, database), mut follower) =
-        (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, mut owner, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
     owner.grant(&follower);
     write(&mut leader, database, 1);
     leader.engine.databases().checkpoint().unwrap();
@@ -368,7 +373,8 @@ fn a_new_version_locks_a_member_that_lacks_it_and_replaces_all_files() {
     owner.grant(&follower);
     assert_eq!(hashes(&follower, database), hashes(&leader, database));
 
-    let (id, databases) = (DatabaseId(database), leader.engine.databases());
+    let id = DatabaseId(database);
+    let databases = leader.engine.databases();
     (0..10).for_each(|_| leader.engine.keys().rewrite_databases().unwrap());
     assert_eq!(leader.keyring.versions(KeyOwner::Database(id)).len(), 1);
     let files = sealed_files(&**databases.opener().disk(), &databases.dir(id)).unwrap();

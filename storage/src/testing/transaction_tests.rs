@@ -113,7 +113,8 @@ impl Leader {
     }
 
     fn propose(&mut self, mut transaction: Transaction) -> Result<Proposal, StorageError> {
-        let (engine, term) = (&self.node.engine, self.node.term);
+        let engine = &self.node.engine;
+        let term = self.node.term;
         let databases = transaction.prepare_commit(engine.transactions())?;
         for id in &databases {
             assert!(
@@ -162,7 +163,8 @@ impl Leader {
 #[test]
 fn a_transaction_reads_one_snapshot_of_all_databases_and_appears_at_once() {
     let (mut leader, _dir) = Leader::new();
-    let (a, b) = (leader.a, leader.b);
+    let a = leader.a;
+    let b = leader.b;
     let mut transaction = leader.begin(Isolation::Snapshot);
     leader.node.run(set(b, 2, doc! {"n": 9}));
     leader.node.run(insert(a, "c", &[doc! {"_id": 3, "u": 3}]));
@@ -215,8 +217,8 @@ fn the_first_writer_of_a_document_or_a_unique_key_wins() {
     for (number, (first, second, conflicts)) in cases.into_iter().enumerate() {
         for way in ["open", "committed", "plain"] {
             let (mut leader, _dir) = Leader::new();
-            let (mut winner, mut loser) =
-                (leader.begin(Isolation::Snapshot), leader.begin(Isolation::Snapshot));
+            let mut winner = leader.begin(Isolation::Snapshot);
+            let mut loser = leader.begin(Isolation::Snapshot);
             for action in first(leader.a) {
                 match way {
                     "plain" => drop(leader.node.run(action)),
@@ -239,7 +241,8 @@ fn a_write_that_was_pending_when_the_first_transaction_began_conflicts() {
     let (pending, _) = proposed(leader.step(&leader.request(set(leader.a, 1, doc! {"n": 1}))));
     let mut transaction = leader.begin(Isolation::Snapshot);
     let increment = || Action::Update(update(leader.a, "c", doc! {"_id": 1}, doc! {"$inc": {"n": 1}}));
-    let (first, again) = (increment(), increment());
+    let first = increment();
+    let again = increment();
     assert_eq!(leader.write(&mut transaction, first), Err(ErrorCode::WriteConflict.number()));
     let later = leader.step(&leader.request(remove(leader.a, 1)));
     assert!(matches!(later, Step::Locked(_)), "it keeps the lock for its next snapshot");
@@ -369,7 +372,8 @@ fn the_first_array_or_shape_of_an_index_allows_no_write_skew() {
 #[test]
 fn a_commit_waits_for_the_drop_of_one_of_its_databases_and_then_fails_as_a_whole() {
     let (mut leader, _dir) = Leader::new();
-    let (a, b) = (leader.a, leader.b);
+    let a = leader.a;
+    let b = leader.b;
     let mut transaction = leader.begin(Isolation::Snapshot);
     [a, b]
         .into_iter()
@@ -426,7 +430,8 @@ fn a_long_index_scan_conflicts_only_over_the_documents_within_its_limit() {
 #[test]
 fn a_commit_follows_the_catalog_or_fails() {
     let (mut leader, _dir) = Leader::new();
-    let (a, b) = (leader.a, leader.b);
+    let a = leader.a;
+    let b = leader.b;
     let unique = |field: &str| [doc! {"key": {field: 1}, "name": field, "unique": true, "sparse": true}];
     let [mut creates, mut too_late, mut indexed, mut duplicate, mut dropped] =
         [(); 5].map(|()| leader.begin(Isolation::Snapshot));
@@ -454,7 +459,8 @@ fn a_commit_follows_the_catalog_or_fails() {
 #[test]
 fn only_what_remains_counts_towards_the_size() {
     let (leader, _dir) = Leader::new();
-    let (mut transaction, part) = (leader.begin(Isolation::Snapshot), MAX_BYTES / 3);
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    let part = MAX_BYTES / 3;
     let large = |id, letter: &str| doc! {"_id": id, "u": id, "text": letter.repeat(part)};
     for letter in ["a", "b", "c", "d"] {
         leader.write(&mut transaction, set(leader.a, 1, large(1, letter))).unwrap();
@@ -469,11 +475,14 @@ fn only_what_remains_counts_towards_the_size() {
 #[test]
 fn a_commit_leaves_what_its_statements_would_as_plain_writes() {
     seeds::each(8, |seed| {
-        let ((mut leader, _dir), mut rng) = (Leader::new(), ChaCha8Rng::seed_from_u64(seed));
+        let (mut leader, _dir) = Leader::new();
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         for _ in 0..10 {
             let mut transaction = leader.begin(Isolation::Snapshot);
             for _ in 0..12 {
-                let (id, u, kind) = (rng.random_range(0..5), rng.random_range(0..6), rng.random_range(0..8));
+                let id = rng.random_range(0..5);
+                let u = rng.random_range(0..6);
+                let kind = rng.random_range(0..8);
                 let action = |db| match kind {
                     0..3 => insert(db, "c", &[doc! {"_id": id, "u": u}]),
                     3..5 => set(db, id, doc! {"u": u}),

@@ -49,7 +49,8 @@ fn a_slow_sync_is_seen_as_the_sync_and_not_as_the_append() {
     let keyring = keyring(dir.path(), 1);
     let mut node = metrics::with_local_recorder(&seen, || TestNode::try_open_with(options, keyring)).unwrap();
     node.append(EntryPayload::Blank);
-    let (bytes, syncs) = (node.log.bytes(), seen.passages(Stage::Fsync));
+    let bytes = node.log.bytes();
+    let syncs = seen.passages(Stage::Fsync);
     assert_eq!((seen.counter(LOG_APPENDED_ENTRIES), seen.counter(LOG_APPENDED_BYTES)), (1, bytes));
     let before = [Stage::Append, Stage::FsyncWait, Stage::Fsync].map(|stage| seen.spent(stage));
     let released_before: f64 = seen.values(LOG_SYNC_ENTRIES).iter().sum();
@@ -114,7 +115,8 @@ async fn write(
     let synced = seen.passages(Stage::FsyncWait);
     let held: Vec<u64> = (1..=3).filter(|id| (*id == leader) == (slow == Slow::Leader)).collect();
     held.iter().for_each(|id| set.hold_log_syncs(*id));
-    let (raft, log) = (set.members[&leader].raft.clone(), set.members[&leader].node.log.clone());
+    let raft = set.members[&leader].raft.clone();
+    let log = set.members[&leader].node.log.clone();
     let proposal = Proposal::new(command);
     let waiting = tokio::spawn(async move {
         let begun = Instant::now();

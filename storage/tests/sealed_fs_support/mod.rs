@@ -156,7 +156,8 @@ pub fn kind(path: &Path) -> &'static str {
 
 /// Physical ranges of the frames of a sealed stream file.
 pub fn frames(content: &[u8]) -> Vec<std::ops::Range<usize>> {
-    let (mut at, mut out) = (80, Vec::new());
+    let mut at = 80;
+    let mut out = Vec::new();
     while at < content.len() {
         let len = u32::from_le_bytes(content[at..at + 4].try_into().expect("4 bytes")) as usize;
         out.push(at..at + 44 + len);

@@ -148,7 +148,8 @@ impl Notification {
 }
 
 async fn list(call: Call, (): ()) -> Result<Page<AlertView>> {
-    let (project, status) = (call.scope.project()?, call.query.find("status"));
+    let project = call.scope.project()?;
+    let status = call.query.find("status");
     if !matches!(status, None | Some("OPEN" | "CLOSED" | "TRACKING" | "CANCELLED")) {
         return Err(Problem::invalid("The status must be OPEN or CLOSED."));
     }
@@ -239,7 +240,8 @@ async fn put_config(mut call: Call, setting: AlertSetting) -> Result<AlertSettin
             "Matchers are not supported: a setting applies to all clusters of the project.",
         ));
     }
-    let (mut config, mut old_notifiers) = (AlertConfig::new(setting.event_type_name, Vec::new()), Vec::new());
+    let mut config = AlertConfig::new(setting.event_type_name, Vec::new());
+    let mut old_notifiers = Vec::new();
     if let Some(id) = call.path.find("alertConfigId") {
         let old = call.scope.project()?.alert_config(id)?;
         (config.id, config.created, old_notifiers) = (old.id, old.created, old.notifiers.clone());

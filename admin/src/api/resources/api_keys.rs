@@ -92,7 +92,8 @@ fn find<'a>(call: &Call, all: impl IntoIterator<Item = &'a Account>) -> Result<&
 }
 
 fn view(call: &Call, key: &Account) -> ApiKeyView {
-    let (org_id, only) = (call.scope.organization.id, call.scope.project_id);
+    let org_id = call.scope.organization.id;
+    let only = call.scope.project_id;
     let mut roles: Vec<_> =
         key.org_roles.iter().map(|&role_name| RoleAssignment::Organization { org_id, role_name }).collect();
     for (&group_id, granted) in

@@ -170,11 +170,11 @@ fn named(call: &Call) -> Result<&Cluster> {
 }
 
 fn view(call: &Call, cluster: &Cluster) -> Result<ClusterView> {
-    let (project, view) = (call.scope.project()?, call.scope.app.fleet.view(cluster));
-    let (region, nodes) = (
-        region_name(project.key.as_ref().and_then(ProjectKey::aws_home).unwrap_or(REGION_WITHOUT_KEY)),
-        view.members.len(),
-    );
+    let project = call.scope.project()?;
+    let view = call.scope.app.fleet.view(cluster);
+    let region =
+        region_name(project.key.as_ref().and_then(ProjectKey::aws_home).unwrap_or(REGION_WITHOUT_KEY));
+    let nodes = view.members.len();
     let mut specification = json!({ "id": cluster.id.derive("zone"), "zoneName": "Zone 1" });
     if call.version == FIRST {
         specification["regionsConfig"][&region] =
@@ -241,7 +241,8 @@ async fn switch(mut call: Call, change: ClusterChange) -> Result<ClusterView> {
         ));
     }
     if let Some(provider) = change.encryption_at_rest_provider {
-        let (enabled, key) = (provider != EncryptionProvider::None, call.scope.project()?.key.as_ref());
+        let enabled = provider != EncryptionProvider::None;
+        let key = call.scope.project()?.key.as_ref();
         if enabled && key.is_some() && provider != EncryptionProvider::of(key) {
             let detail = format!("The project's key is in {}.", json!(EncryptionProvider::of(key)));
             return Err(Problem::bad("INVALID_ENCRYPTION_AT_REST_PROVIDER", detail));

@@ -118,16 +118,15 @@ fn named(call: &Call) -> UserName {
 }
 
 fn view(call: &Call, copies: Copies) -> Result<UserView> {
-    let (project, first) = (call.scope.project()?, copies.values().next().cloned().unwrap_or_default());
+    let project = call.scope.project()?;
+    let first = copies.values().next().cloned().unwrap_or_default();
     let is_scoped = first.wording.is_scoped || copies.len() < project.clusters.len();
     let mut roles = Vec::new();
     for role in copies.values().flat_map(|copy| &copy.wording.roles) {
         roles.extend((!roles.contains(role)).then(|| role.clone()));
     }
-    let (none, x509_type) = (
-        || Some(NONE.to_owned()),
-        Some(if first.name.is_certificate() { "CUSTOMER" } else { NONE }.to_owned()),
-    );
+    let none = || Some(NONE.to_owned());
+    let x509_type = Some(if first.name.is_certificate() { "CUSTOMER" } else { NONE }.to_owned());
     Ok(UserView {
         group_id: project.id,
         username: first.name.name,
@@ -169,7 +168,8 @@ async fn create(mut call: Call, new: UserBody) -> Result<UserView> {
 }
 
 async fn update(mut call: Call, change: UserBody) -> Result<UserView> {
-    let (name, clusters) = (named(&call), everywhere(&call.scope)?);
+    let name = named(&call);
+    let clusters = everywhere(&call.scope)?;
     if [(&change.username, &name.name), (&change.database_name, &name.database)]
         .iter()
         .any(|(sent, own)| sent.as_ref().is_some_and(|sent| sent != *own))
@@ -184,6 +184,7 @@ async fn update(mut call: Call, change: UserBody) -> Result<UserView> {
 }
 
 async fn delete(mut call: Call, (): ()) -> Result<()> {
-    let (name, clusters) = (named(&call), everywhere(&call.scope)?);
+    let name = named(&call);
+    let clusters = everywhere(&call.scope)?;
     users::delete(&mut call.scope, &clusters, &name).await
 }

@@ -89,8 +89,9 @@ fn view(call: &Call, event: Event) -> EventView {
 }
 
 async fn list(call: Call, (): ()) -> Result<Page<EventView>> {
-    let (from, until, (skip, limit)) =
-        (call.query.optional("minDate")?, call.query.optional("maxDate")?, call.range()?);
+    let from = call.query.optional("minDate")?;
+    let until = call.query.optional("maxDate")?;
+    let (skip, limit) = call.range()?;
     let filter = EventFilter {
         project: Some(call.scope.project_id),
         id: None,

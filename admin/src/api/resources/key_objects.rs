@@ -127,7 +127,9 @@ pub enum Wish {
 impl EncryptionAtRest {
     pub fn of(key: Option<&ProjectKey>, is_valid: bool) -> Self {
         let in_service = |service| key.filter(|key| key.service() == service);
-        let (aws, google, valid) = (in_service(Service::Aws), in_service(Service::Google), Some(is_valid));
+        let aws = in_service(Service::Aws);
+        let google = in_service(Service::Google);
+        let valid = Some(is_valid);
         let named = |service| {
             in_service(service).map(|key| NamedKey {
                 enabled: Some(true),
@@ -167,12 +169,11 @@ impl EncryptionAtRest {
         if self.enabled_for_search_nodes == Some(true) {
             return Err(Problem::invalid("Coffer has no search nodes: enabledForSearchNodes must be false."));
         }
-        let (aws, azure, google) = (
-            self.aws_kms.unwrap_or_default(),
-            self.azure_key_vault.unwrap_or_default(),
-            self.google_cloud_kms.unwrap_or_default(),
-        );
-        let (vault, kmip) = (self.vault.unwrap_or_default(), self.kmip.unwrap_or_default());
+        let aws = self.aws_kms.unwrap_or_default();
+        let azure = self.azure_key_vault.unwrap_or_default();
+        let google = self.google_cloud_kms.unwrap_or_default();
+        let vault = self.vault.unwrap_or_default();
+        let kmip = self.kmip.unwrap_or_default();
         let objects = [
             (Service::Aws, aws.enabled, aws.into_change(current)),
             (Service::Azure, azure.enabled, azure.into_change(current)),
@@ -370,7 +371,8 @@ mod tests {
 
     #[test]
     fn secrets_and_contradictions_are_refused() {
-        let (vault, azure) = (Service::Vault.example(), Service::Azure.example());
+        let vault = Service::Vault.example();
+        let azure = Service::Azure.example();
         for (body, why) in [
             (
                 json!({ "azureKeyVault": { "enabled": true, "keyIdentifier": azure, "secret": "s" } }),

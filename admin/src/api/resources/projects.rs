@@ -119,7 +119,9 @@ fn organization(call: &Call) -> OrganizationView {
 }
 
 fn view(call: &Call, project: &Project) -> ProjectView {
-    let (id, org_id, created) = (project.id, call.scope.organization.id, project.created);
+    let id = project.id;
+    let org_id = call.scope.organization.id;
+    let created = project.created;
     ProjectView {
         id,
         org_id,

@@ -220,7 +220,8 @@ async fn create(mut call: Call, new: NewTenant) -> Result<TenantView> {
 }
 
 async fn set_key(mut call: Call, NewTenantKey { key, login }: NewTenantKey) -> Result<TenantView> {
-    let (cluster, name) = (call.path.get("clusterName"), call.path.get("tenantName"));
+    let cluster = call.path.get("clusterName");
+    let name = call.path.get("tenantName");
     let tenant = tenants::set_key(&mut call.scope, cluster, name, (key, login.into())).await?;
     changed(&call, tenant).await
 }
@@ -248,7 +249,8 @@ async fn end_link(mut call: Call, (): ()) -> Result<()> {
 }
 
 async fn remove(mut call: Call, (): ()) -> Result<()> {
-    let (cluster, name) = (call.path.get("clusterName"), call.path.get("tenantName"));
+    let cluster = call.path.get("clusterName");
+    let name = call.path.get("tenantName");
     let drop_databases = call.query.optional("dropDatabases")?.unwrap_or(false);
     tenants::remove(&mut call.scope, cluster, name, drop_databases).await.map(drop)
 }

@@ -141,7 +141,8 @@ async fn report(console: &Console, request: &Request) -> Result<Value> {
     let query = request.query();
     let token = request.header("authorization").strip_prefix("Bearer ").unwrap_or(query.get("token"));
     let holder = LinkHolder::admit(&console.app, token, request.address).await?;
-    let (tenant, found) = (&holder.tenant, holder.events(query.optional("start")?).await?);
+    let tenant = &holder.tenant;
+    let found = holder.events(query.optional("start")?).await?;
     let members = tenant.members.iter().map(|member| {
         json!({
             "id": member.member_id, "state": state_name(member.state()), "since": Moment::if_set(member.since_ms),

@@ -70,7 +70,8 @@ fn named(v: &Visit) -> Result<&Account> {
 }
 
 pub fn show(v: &Visit) -> Result<Response> {
-    let (level, scope) = (level(v), &v.scope);
+    let level = level(v);
+    let scope = &v.scope;
     let project = scope.project_id.filter(|_| scope.require(Right::ManageProject).is_ok());
     let others = scope
         .organization
@@ -126,8 +127,11 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
 }
 
 pub async fn act_on_one(v: &mut Visit) -> Result<Done> {
-    let (account, role) = (named(v)?.clone(), chosen_role(v));
-    let (id, scope, saved) = (account.id, &mut v.scope, |()| Done::new("The change was saved."));
+    let account = named(v)?.clone();
+    let role = chosen_role(v);
+    let id = account.id;
+    let scope = &mut v.scope;
+    let saved = |()| Done::new("The change was saved.");
     match v.form.get("action") {
         "role" => accounts::update(scope, id, Some(&role), None, None).await.map(saved),
         "allow" => accounts::list_networks(scope, id, &v.form.words("network"), true).await.map(saved),

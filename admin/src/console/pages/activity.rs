@@ -48,7 +48,8 @@ async fn find(v: &Visit, limit: usize) -> Result<Found> {
 }
 
 pub async fn show(v: &Visit) -> Result<Response> {
-    let (found, mut query) = (find(v, PAGE).await?, v.query.clone());
+    let found = find(v, PAGE).await?;
+    let mut query = v.query.clone();
     query.0.retain(|(name, _)| name != "start");
     let topics = Topic::SHOWN.map(|(topic, label)| (topic.name(), label.to_owned())).into();
     html(&ActivityPage {
@@ -74,8 +75,10 @@ pub async fn export(v: &Visit) -> Result<Response> {
     file.write_record(["Time", "Project", "Who", "Address", "Type", "What", "Topic", "Member"])
         .map_err(Problem::internal)?;
     for event in events {
-        let (project, address, topic, place) =
-            (project_name(v, &event), event.address(), event.topic().name(), event.place());
+        let project = project_name(v, &event);
+        let address = event.address();
+        let topic = event.topic().name();
+        let place = event.place();
         let row = [
             event.created.to_string(),
             project,

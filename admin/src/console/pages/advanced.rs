@@ -83,8 +83,10 @@ struct RolePage<'a> {
 }
 
 pub fn show(v: &Visit) -> Result<Response> {
-    let (project, rows) = (v.scope.project()?, cluster_rows(v)?);
-    let (key, is_denied) = (v.scope.app.key_of(project).unwrap_or_default(), v.scope.app.is_denied(project));
+    let project = v.scope.project()?;
+    let rows = cluster_rows(v)?;
+    let key = v.scope.app.key_of(project).unwrap_or_default();
+    let is_denied = v.scope.app.is_denied(project);
     let state = match &project.key {
         None => State::neutral("Off"),
         Some(_) if is_denied => State::bad("Key denied"),
@@ -215,7 +217,8 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
             Ok(Done::new(format!("Member {member} of {cluster} has changed its Region.")))
         }
         "standby" | "remove-standby" => {
-            let (cluster, key) = (v.form.get("cluster"), v.form.get("standby").trim());
+            let cluster = v.form.get("cluster");
+            let key = v.form.get("standby").trim();
             if key.is_empty() && v.form.get("action") == "standby" {
                 return Err(Problem::invalid("Name the standby key."));
             }
@@ -258,8 +261,8 @@ async fn change_key(v: &mut Visit) -> Result<Done> {
         return Err(Problem::changed_meanwhile());
     }
     let given = |name| Some(v.form.get(name).trim().to_owned()).filter(|value| !value.is_empty());
-    let (old, fallbacks) =
-        (v.scope.app.key_of(v.scope.project()?).unwrap_or_default(), v.form.words("fallbacks"));
+    let old = v.scope.app.key_of(v.scope.project()?).unwrap_or_default();
+    let fallbacks = v.form.words("fallbacks");
     // As in the API, the old home Region stays as a fallback unless those were changed too.
     let is_untouched = v.form.get("key").trim() == old.typed && fallbacks == old.fallbacks();
     let service = chosen_service(v, &old);

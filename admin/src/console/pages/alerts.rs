@@ -64,10 +64,8 @@ pub fn show(v: &Visit) -> Result<Response> {
     alerts.sort_by_key(|alert| {
         std::cmp::Reverse((alert.resolved.is_none().then_some(alert.condition.critical), alert.id))
     });
-    let (types, days) = (
-        choices(AlertType::ALL.map(AlertType::label)),
-        project.key_age_days().unwrap_or(DEFAULT_KEY_AGE_DAYS),
-    );
+    let types = choices(AlertType::ALL.map(AlertType::label));
+    let days = project.key_age_days().unwrap_or(DEFAULT_KEY_AGE_DAYS);
     let views = v.scope.views(project).into_iter();
     let unheard =
         views.filter(|(_, view)| !view.heard().is_good()).map(|(one, _)| one.name.as_str()).collect();

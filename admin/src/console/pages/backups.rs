@@ -124,8 +124,10 @@ async fn show_known(v: &Visit, cluster: &Cluster) -> Result<Response> {
         ),
         None => ListBackupsResponse::default(),
     };
-    let (store, policy) = (status.store.clone().unwrap_or_default(), status.policy.unwrap_or_default());
-    let (row, now) = (ClusterRow::new(v, v.scope.project()?, cluster), Moment::now());
+    let store = status.store.clone().unwrap_or_default();
+    let policy = status.policy.unwrap_or_default();
+    let row = ClusterRow::new(v, v.scope.project()?, cluster);
+    let now = Moment::now();
     let listing = Check::of(listed.problems.is_empty(), now.millis());
     html(&BackupsPage {
         v,
@@ -157,7 +159,9 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
     let (done, warnings) = match form.get("action") {
         "store" => {
             let lock = ObjectLock::try_from(form.required::<i32>("lock")?).map_err(Problem::invalid)?.into();
-            let (url, endpoint, region) = (text("url"), text("endpoint"), text("region"));
+            let url = text("url");
+            let endpoint = text("endpoint");
+            let region = text("region");
             let store =
                 BackupStore { url, endpoint, region, profile: text("profile"), role_arn: text("role"), lock };
             (

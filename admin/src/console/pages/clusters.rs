@@ -59,8 +59,9 @@ pub fn show(v: &Visit) -> Result<Response> {
 }
 
 pub async fn show_one(v: &Visit) -> Result<Response> {
-    let (link, of_day, now) =
-        (v.scope.app.fleet.link(v.cluster()?), v.query.get("period") == "day", Moment::now());
+    let link = v.scope.app.fleet.link(v.cluster()?);
+    let of_day = v.query.get("period") == "day";
+    let now = Moment::now();
     let (points, step) = lock(&link.history).points(of_day, now);
     let incidents = lock(&link.history).incidents();
     link.refresh_contents().await;
@@ -89,7 +90,8 @@ pub async fn adopt(v: &mut Visit) -> Result<Done> {
 }
 
 pub async fn act(v: &mut Visit) -> Result<Done> {
-    let (name, page) = (v.cluster()?.name.clone(), format!("{}/clusters/{}", v.base(), v.cluster()?.id));
+    let name = v.cluster()?.name.clone();
+    let page = format!("{}/clusters/{}", v.base(), v.cluster()?.id);
     match v.form.get("action") {
         "encrypt" => {
             clusters::switch(&mut v.scope, &name, true).await?;

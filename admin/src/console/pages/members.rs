@@ -54,7 +54,8 @@ pub fn cluster_choices(project: &Project) -> Vec<(String, String)> {
 
 impl<'a> ClusterRow<'a> {
     pub fn new(v: &Visit, project: &Project, cluster: &'a Cluster) -> Self {
-        let (app, view) = (&v.scope.app, v.scope.app.fleet.view(cluster));
+        let app = &v.scope.app;
+        let view = v.scope.app.fleet.view(cluster);
         let (critical, has_unencrypted_backups) = app.books.with(project.id, |book| {
             let own = book.open().filter(|alert| alert.cluster_id() == Some(cluster.id));
             let critical = own.filter(|alert| alert.condition.critical);
@@ -222,7 +223,8 @@ impl<'a> MemberRow<'a> {
     }
 
     fn region(&self, key: &'a EncryptionStatus, region: &'a RegionStatus) -> RegionRow<'a> {
-        let (is_main, answers) = (region.region == key.region, self.member.silence.is_none());
+        let is_main = region.region == key.region;
+        let answers = self.member.silence.is_none();
         let ago = |ms| span(Moment::now().0 - self.member.heard.0 + seconds(ms));
         let health = Health::of_verdict(&region.verdict);
         let last = if health == Health::Unknown {

@@ -64,7 +64,8 @@ impl QueriesPage<'_> {
                     (false, true) => format!("createIndex({key})"),
                     (false, false) => format!("createIndex({key}, {})", json!({ "name": name })),
                 };
-                let (database, collection) = (json!(shape.database), json!(shape.collection));
+                let database = json!(shape.database);
+                let collection = json!(shape.collection);
                 let command = format!("db.getSiblingDB({database}).getCollection({collection}).{call}");
                 commands.extend((!commands.contains(&command)).then_some(command));
             }

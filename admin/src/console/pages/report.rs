@@ -67,7 +67,8 @@ impl<'a> Content<'a> {
         };
         let project = v.scope.project()?;
         // Before the journal is read, which then has at least that much.
-        let (mut copied, mut role_holders) = (BTreeMap::new(), BTreeMap::new());
+        let mut copied = BTreeMap::new();
+        let mut role_holders = BTreeMap::new();
         for (cluster, view) in v.scope.views(project) {
             let recorded = lock(&v.scope.app.fleet.link(cluster).recorded).clone();
             for member in &view.members {

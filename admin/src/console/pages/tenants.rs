@@ -114,7 +114,8 @@ pub async fn show(v: &Visit) -> Result<Response> {
 }
 
 pub async fn act(v: &mut Visit) -> Result<Done> {
-    let (cluster, name) = (v.cluster()?.name.clone(), v.form.get("tenant").trim().to_owned());
+    let cluster = v.cluster()?.name.clone();
+    let name = v.form.get("tenant").trim().to_owned();
     // It is followed only if the cluster knows the name, which then needs no encoding.
     let back = format!("{}?tenant={name}", v.here);
     if let Some(done) = change_life(v, &cluster, &name).await? {

@@ -33,7 +33,8 @@ impl Timeline {
                 .map(|backup| backup.time_ms)
                 .chain(listed.ranges.iter().flat_map(|range| [range.from_ms, range.to_ms]))
         };
-        let (start, end) = (times().min()?, times().max()?.max(now.0 * 1000));
+        let start = times().min()?;
+        let end = times().max()?.max(now.0 * 1000);
         let width = |milliseconds: i64| (milliseconds * 10_000 / (end - start).max(1)) as f64 / 100.0;
         let periods = listed.ranges.iter().map(|range| {
             (

@@ -30,7 +30,8 @@ async fn load_pages(projects: usize, rounds: usize) -> Result<Vec<(String, Vec<D
         anyhow::Ok(group)
     };
     let groups: Vec<_> = stream::iter(0..projects).map(fill).buffered(4).try_collect().await?;
-    let (person, project) = (admin.anonymous.as_person(OWNER).await?, page_of(&groups[0]));
+    let person = admin.anonymous.as_person(OWNER).await?;
+    let project = page_of(&groups[0]);
     person
         .until("/", |page| {
             ["Key accessible", "10 open"].iter().all(|text| page.text.matches(text).count() == projects)

@@ -62,7 +62,8 @@ impl Double {
             stream.set_nodelay(true).unwrap();
             let double = self.clone();
             let service = service_fn(move |request: Request<Incoming>| {
-                let (double, (head, body)) = (double.clone(), request.into_parts());
+                let double = double.clone();
+                let (head, body) = request.into_parts();
                 async move {
                     let body = body.collect().await?.to_bytes();
                     let answer = double
@@ -130,7 +131,8 @@ impl Double {
     }
 
     fn status(&self, member_id: u64, script: &Script) -> StatusResponse {
-        let (region, verdict) = (super::HOME.to_owned(), "accessible".to_owned());
+        let region = super::HOME.to_owned();
+        let verdict = "accessible".to_owned();
         let regions = vec![RegionStatus {
             region: region.clone(),
             verdict: verdict.clone(),

@@ -126,7 +126,8 @@ impl Caller {
 
     /// Calls an OAuth endpoint as the service account that was just `created`.
     pub async fn oauth(&self, endpoint: &str, created: &Value, field: (&str, &str)) -> Result<Reply> {
-        let (id, secret) = (text(&created["clientId"]), text(&created["secrets"][0]["secret"]));
+        let id = text(&created["clientId"]);
+        let secret = text(&created["secrets"][0]["secret"]);
         self.post(&format!("/api/oauth/{endpoint}"), &[("client_id", &id), ("client_secret", &secret), field])
             .await
     }

@@ -80,8 +80,9 @@ impl Admin {
     }
 
     pub async fn start_with(cluster: &Cluster, configure: impl FnOnce(String) -> String) -> Result<Self> {
-        let (directory, certs, port) =
-            (cluster.folder().join("admin"), cluster.folder().join("certs"), reserve_ports(1)?[0]);
+        let directory = cluster.folder().join("admin");
+        let certs = cluster.folder().join("certs");
+        let port = reserve_ports(1)?[0];
         let anonymous = Caller::new(
             port,
             if certs.exists() { certs.join("ca.pem") } else { directory.join("website-ca/ca.pem") },
@@ -96,8 +97,8 @@ impl Admin {
         };
         fs::create_dir(&admin.directory)?;
         fs::write(admin.directory.join("password"), PASSWORD)?;
-        let (endpoints, certs) =
-            (cluster.endpoints().join(","), if certs.exists() { "--certs ../certs" } else { "" });
+        let endpoints = cluster.endpoints().join(",");
+        let certs = if certs.exists() { "--certs ../certs" } else { "" };
         admin.command(&format!("init --listen 127.0.0.1:{port} --endpoints {endpoints} {certs}")).await?;
         admin.configure(|config| {
             configure(config.replace("\"30s\"", "\"2s\"").replace("= 600", "= 100000"))
@@ -159,7 +160,8 @@ impl Admin {
     pub async fn stop(&mut self) -> Result<()> {
         let mut process = self.process.take().context("it doesn't run")?;
         process.signal(rustix::process::Signal::TERM)?;
-        let (status, log) = (process.wait(PATIENCE).await?, process.output());
+        let status = process.wait(PATIENCE).await?;
+        let log = process.output();
         let unwanted = ["panicked", "a request failed", "mdb_sa_sk_", PASSWORD, &self.key[9..]];
         ensure!(status.success() && !unwanted.iter().any(|text| log.contains(text)), "{status}:\n{log}");
         Ok(())

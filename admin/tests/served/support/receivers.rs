@@ -88,7 +88,8 @@ impl Receiver {
     async fn take_mail(self: Arc<Self>, mut stream: Stream, is_away: bool) -> Result<()> {
         stream.write_all(if is_away { b"421 away\r\n" } else { b"220 here\r\n" }).await?;
         loop {
-            let (line, mut reply) = (read_until(&mut stream, "\r\n").await?, "250 ok");
+            let line = read_until(&mut stream, "\r\n").await?;
+            let mut reply = "250 ok";
             if line.starts_with("EHLO") {
                 self.inbox.lock().greeting = line;
             } else if line.starts_with("RCPT") {

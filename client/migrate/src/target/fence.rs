@@ -126,7 +126,8 @@ impl Target {
 
     /// Runs a command that changes something, on a majority.
     pub(crate) async fn change(&self, database: &str, command: Document) -> Result<(), Error> {
-        let (fence, command) = (self.fence()?, RawDocumentBuf::try_from(&command)?);
+        let fence = self.fence()?;
+        let command = RawDocumentBuf::try_from(&command)?;
         let place = self.place_of(database, &command);
         let reply = match &fence.leases {
             Some(leases) if database == DATABASE => {

@@ -99,7 +99,8 @@ impl Target {
             return Ok(None);
         }
         let statements = batch.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let (mut parts, mut refusals) = (Parts::new(statements.len()), Vec::new());
+        let mut parts = Parts::new(statements.len());
+        let mut refusals = Vec::new();
         while let Some(part) = parts.next() {
             let some: RawArrayBuf = statements[part.clone()].iter().copied().collect();
             let command = kind.command(&to.collection, &some);
@@ -220,7 +221,9 @@ mod tests {
         const STATEMENTS: usize = 12;
         for refused in 0..1_u32 << STATEMENTS {
             let is_refused = |place: usize| refused >> place & 1 == 1;
-            let (mut parts, mut ended, mut sent) = (Parts::new(STATEMENTS), Vec::new(), 0);
+            let mut parts = Parts::new(STATEMENTS);
+            let mut ended = Vec::new();
+            let mut sent = 0;
             while let Some(mut part) = parts.next() {
                 sent += part.len();
                 match part.clone().position(is_refused) {

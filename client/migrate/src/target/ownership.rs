@@ -46,7 +46,8 @@ impl Ownership {
 impl Target {
     /// Waits while a `finish` is at work. `None` if it has succeeded, or another `run` has replaced this one, which `has_run`.
     pub(crate) async fn await_turn(&self, has_run: bool) -> Result<Option<Claim>, Error> {
-        let (mut last_beat, mut missed) = (None, 0);
+        let mut last_beat = None;
+        let mut missed = 0;
         while let Some(state) = self.own_state().await? {
             let Ownership { owner, released, beats, .. } = state.ownership;
             let claim = Claim::Follow { after: owner };
@@ -92,7 +93,8 @@ impl Target {
 
     async fn take_over(&self, owner: ObjectId, claim: Claim) -> Result<(), Error> {
         let previous = self.state().await?.ownership;
-        let (mut filter, mut set) = (self.own_filter(true), doc! { "owner": owner, "fenced": owner });
+        let mut filter = self.own_filter(true);
+        let mut set = doc! { "owner": owner, "fenced": owner };
         match claim {
             Claim::Follow { after } => filter.insert("owner", doc! { "$in": [after, owner] }),
             Claim::Finish => set.insert("finisher", serialize_to_bson(&(owner, Process::own()))?),
@@ -101,7 +103,8 @@ impl Target {
             return Err(if matches!(claim, Claim::Finish) { none_in_progress() } else { Error::TakenOver });
         }
         // One of the first release stops by itself, when it notices.
-        let (begun, mut released) = (Instant::now(), previous.released);
+        let begun = Instant::now();
+        let mut released = previous.released;
         while ![previous.fenced, released].contains(&previous.owner) {
             if begun.elapsed() > HANDOVER {
                 self.progress.notice(

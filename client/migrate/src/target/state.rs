@@ -319,7 +319,8 @@ mod tests {
 
     #[test]
     fn the_state_of_the_first_release_is_read() {
-        let (time, owner) = (Timestamp { time: 1, increment: 2 }, ObjectId::new());
+        let time = Timestamp { time: 1, increment: 2 };
+        let owner = ObjectId::new();
         let state: State = parse(doc! {
             "_id": 1, "source": { "setName": "rs0", "hosts": ["a:1"] },
             "selection": { "include": [], "exclude": [], "skips_users": false },

@@ -105,7 +105,8 @@ mod tests {
         let replacing = || Policy { replaces: true, ..Policy::default() };
         let back = || Policy { is_way_back: true, ..replacing() };
         let returning = || Policy { returning: ada(), ..back() };
-        let (reader, root) = (|| user(1, "read"), || user(2, "root"));
+        let reader = || user(1, "read");
+        let root = || user(2, "root");
         let cases = [
             (Policy::default(), root(), None, Fate::Created),
             (Policy::default(), root(), reader(), Fate::Stays(KEEPS_OWN)),

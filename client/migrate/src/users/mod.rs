@@ -78,7 +78,8 @@ impl Table {
         target: Option<&Server>,
         mut policy: Policy,
     ) -> Result<Vec<Account>, Error> {
-        let (mut wanted, mut present) = (self.read(source).await?, Entries::new());
+        let mut wanted = self.read(source).await?;
+        let mut present = Entries::new();
         policy.hidden = self.hidden(source, &wanted).await?;
         if let Some(target) = target {
             present = self.read(target).await?;
@@ -86,7 +87,8 @@ impl Table {
         }
         let ids: BTreeSet<_> = wanted.keys().chain(present.keys()).chain(&policy.hidden).cloned().collect();
         let accounts = ids.into_iter().map(|id| {
-            let (source, target) = (wanted.remove(&id).map(normalized), present.remove(&id).map(normalized));
+            let source = wanted.remove(&id).map(normalized);
+            let target = present.remove(&id).map(normalized);
             Account { fate: policy.fate(&id, source.as_ref(), target.as_ref()), id, source, target }
         });
         Ok(accounts.filter(|account| account.fate != Fate::Unrelated).collect())

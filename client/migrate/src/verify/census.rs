@@ -37,7 +37,8 @@ impl Migration {
         let recounted = self.count(doubtful, true).await?;
         let mut chosen = BTreeSet::from_iter(self.unexplained(&recounted, position).await?);
         counts.sort_by_key(|(_, [source, _])| *source);
-        let (mut documents, mut bytes) = (0, 0);
+        let mut documents = 0;
+        let mut bytes = 0;
         for (name, [count, _]) in counts {
             if documents + count > MAX_DOCUMENTS {
                 break;

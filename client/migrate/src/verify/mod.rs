@@ -74,7 +74,9 @@ impl Migration {
         Box::pin(async move {
             self.source.require_streams().and(self.target.require_streams())?;
             self.retry(async || self.require_rights().await).await?;
-            let (mut verified, mut documents, mut passes) = (None, None, 0);
+            let mut verified = None;
+            let mut documents = None;
+            let mut passes = 0;
             loop {
                 passes += 1;
                 let begun = Instant::now();
@@ -317,7 +319,8 @@ impl Pass<'_> {
 
     /// Those suspects are differences for which the source has no later event.
     async fn judge(&mut self) -> Result<(), Error> {
-        let (source, mut suspects) = (&self.migration.source, std::mem::take(&mut self.suspects));
+        let source = &self.migration.source;
+        let mut suspects = std::mem::take(&mut self.suspects);
         if suspects.is_empty() {
             return Ok(());
         }

@@ -85,10 +85,8 @@ impl<'m> Scan<'m> {
                 }
                 (one, _) => (if one.is_some() { Ordering::Less } else { Ordering::Greater }, false),
             };
-            let (one, other) = (
-                self.source.waiting.pop_front_if(|_| order.is_le()),
-                self.target.waiting.pop_front_if(|_| order.is_ge()),
-            );
+            let one = self.source.waiting.pop_front_if(|_| order.is_le());
+            let other = self.target.waiting.pop_front_if(|_| order.is_ge());
             self.migration.report(|status| status.documents += u64::from(one.is_some()));
             keys.extend(one.or(other).filter(|_| !is_equal).map(|document| Key::of(&document)).transpose()?);
         }

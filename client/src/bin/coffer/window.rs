@@ -43,7 +43,8 @@ impl FromStr for Window {
         }
         weekdays.sort_unstable();
         weekdays.dedup();
-        let (mut start_minute, mut duration_minutes) = (0, 0);
+        let mut start_minute = 0;
+        let mut duration_minutes = 0;
         if let Some(hours) = hours {
             let (from, to) = hours.split_once('-').ok_or_else(|| wrong("the end time is missing"))?;
             let (Some(from), Some(to)) = (minute(from), minute(to)) else {
@@ -66,7 +67,8 @@ fn minute(text: &str) -> Option<u32> {
     if hour.is_empty() || hour.len() > 2 || minute.len() != 2 {
         return None;
     }
-    let (hour, minute): (u32, u32) = (hour.parse().ok()?, minute.parse().ok()?);
+    let hour: u32 = hour.parse().ok()?;
+    let minute: u32 = minute.parse().ok()?;
     (minute < 60).then_some(hour * 60 + minute).filter(|minutes| *minutes <= MINUTES_OF_A_DAY)
 }
 

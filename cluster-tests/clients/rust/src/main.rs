@@ -88,7 +88,8 @@ async fn long_cursors_and_aggregation(db: &Database) -> Result<()> {
 }
 
 async fn bulk_writes(db: &Database) -> Result<()> {
-    let (new, old) = (db.collection::<Reading>("new"), db.collection::<Reading>("old"));
+    let new = db.collection::<Reading>("new");
+    let old = db.collection::<Reading>("old");
     let writes: [WriteModel; 3] = [
         new.insert_one_model(reading(1))?.into(),
         old.insert_one_model(reading(1))?.into(),

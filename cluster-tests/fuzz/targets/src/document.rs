@@ -8,7 +8,8 @@ use coffer_document::{
 /// Two documents in one input, each as long as it says.
 fn split(data: &[u8]) -> Option<(Document, Document)> {
     let len = usize::try_from(i32::from_le_bytes(data.get(..4)?.try_into().ok()?)).ok()?;
-    let (first, second) = (data.get(..len)?, data.get(len..)?);
+    let first = data.get(..len)?;
+    let second = data.get(len..)?;
     Some((decode_document(first).ok()?, decode_document(second).ok()?))
 }
 
@@ -17,7 +18,8 @@ pub fn document(data: &[u8]) {
     let Ok(document) = decode_document(data) else { return };
     let bytes = document.to_vec().expect("what was decoded can be encoded");
     let again = decode_document(&bytes).expect("what was encoded can be decoded");
-    let (one, other) = (bson::Bson::Document(document.clone()), bson::Bson::Document(again.clone()));
+    let one = bson::Bson::Document(document.clone());
+    let other = bson::Bson::Document(again.clone());
     assert_eq!(compare(&one, &other), std::cmp::Ordering::Equal, "it is read back as it was");
     if validate_document(data).is_ok() {
         drop(prepare_insert(document, bson::oid::ObjectId::from_bytes([7; 12])));

@@ -13,7 +13,8 @@ const CMK: &str = "arn:aws:kms:eu-central-1:000000000000:key/mrk-3b3befdc51d74a5
 
 /// A keystore that is accepted gives what it holds, and can be changed.
 pub fn keystore(data: &[u8]) {
-    let (path, disk) = (Path::new("/keystore.json"), Arc::new(SimDisk::new(1 << 30)));
+    let path = Path::new("/keystore.json");
+    let disk = Arc::new(SimDisk::new(1 << 30));
     disk.write_file(path, data.to_vec());
     let cluster = ClusterId::parse(CLUSTER).expect("it is an id");
     if let Ok(Some(sealed)) = SealedKeystore::open_on(path, &cluster, MEMBER, disk.clone()) {

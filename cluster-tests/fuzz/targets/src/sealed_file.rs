@@ -24,7 +24,8 @@ impl KeySource for GoldenKeys {
 }
 
 fn read(name: &str, data: &[u8]) {
-    let (disk, path) = (SimDisk::new(64 << 20), Path::new("/d").join(name));
+    let disk = SimDisk::new(64 << 20);
+    let path = Path::new("/d").join(name);
     disk.write_file(&path, data.to_vec());
     let header = check_header(&disk, &GoldenKeys, &path);
     let contents = check_contents(Arc::new(disk.clone()), Arc::new(GoldenKeys), &path);

@@ -19,7 +19,8 @@ fn decode(message: coffer_wire::Message, limit: usize) {
     assert!(request.command.len() <= limit);
     for sequence in &request.sequences {
         let mut documents = sequence.documents();
-        let (count, bytes) = (documents.len(), documents.as_bytes().len());
+        let count = documents.len();
+        let bytes = documents.as_bytes().len();
         let found = documents.by_ref().fold((0, 0), |(count, bytes), one| (count + 1, bytes + one.len()));
         assert_eq!(found, (count, bytes), "every byte belongs to a document");
     }

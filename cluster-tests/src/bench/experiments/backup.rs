@@ -39,7 +39,9 @@ pub struct Backup {
 }
 
 fn writes(length: Duration) -> Load {
-    let (workload, arrivals, warm_up) = (Workload::Insert, Arrivals::Closed, Duration::ZERO);
+    let workload = Workload::Insert;
+    let arrivals = Arrivals::Closed;
+    let warm_up = Duration::ZERO;
     Load { workload, clients: CLIENTS, value_size: VALUE, arrivals, warm_up, length, seed: 1 }
 }
 
@@ -53,12 +55,13 @@ impl Backup {
         let targets = coffer.targets_in(CLIENTS, "bench", "records")?;
         let keys = Arc::new(Keys::new(self.records, Choice::Uniform)?);
         let cluster = coffer.cluster();
-        let (store, backups) =
-            (cluster.folder().join("store").display().to_string(), cluster.client()?.backups());
+        let store = cluster.folder().join("store").display().to_string();
+        let backups = cluster.client()?.backups();
         std::fs::create_dir(&store)?;
         cluster.coffer(&["backup", "set", "--to", &store]).await?.succeeded()?;
         finished(&backups).await?;
-        let (steady, over_kill) = (greatest_lag(cluster, false).await?, greatest_lag(cluster, true).await?);
+        let steady = greatest_lag(cluster, false).await?;
+        let over_kill = greatest_lag(cluster, true).await?;
 
         let singles = writes(TURN * 10).run(targets.clone(), &keys).await?.operations();
         let after_singles = backups.ship_log().await?.shipped_index.to_string();
@@ -66,7 +69,9 @@ impl Backup {
         let after_batches = backups.ship_log().await?.shipped_index.to_string();
 
         let full = || backups.start(StartBackupRequest { full: true, ..StartBackupRequest::default() });
-        let (mut ratios, mut read, mut last) = (Vec::new(), Vec::new(), BackupInfo::default());
+        let mut ratios = Vec::new();
+        let mut read = Vec::new();
+        let mut last = BackupInfo::default();
         for _ in 0..self.rounds {
             let without = writes(TURN).run(targets.clone(), &keys).await?.throughput();
             let id = full().await?.id;
@@ -79,7 +84,8 @@ impl Backup {
         }
         let started = Instant::now();
         full().await?;
-        let (taken_bytes, taking) = (finished(&backups).await?.data_bytes, started.elapsed().as_secs_f64());
+        let taken_bytes = finished(&backups).await?.data_bytes;
+        let taking = started.elapsed().as_secs_f64();
 
         let snapshot = restore(cluster, &["--from", &store, "--backup", &last.id.to_string()]).await?;
         let first = restore(cluster, &["--from", &store, "--at", &after_singles]).await?;
@@ -123,9 +129,11 @@ async fn finished(backups: &BackupAdmin) -> anyhow::Result<BackupInfo> {
 /// In seconds, with a write every 100 ms. The leader dies at the worst moment: just before it would ship.
 async fn greatest_lag(cluster: &mut Cluster, mut kills: bool) -> anyhow::Result<f64> {
     let client = cluster.client()?;
-    let (backups, documents) = (client.backups(), client.database("bench").collection("lag"));
-    let (started, mut shipped_ms, mut greatest) =
-        (Instant::now(), backups.ship_log().await?.shipped_ms, 0.0_f64);
+    let backups = client.backups();
+    let documents = client.database("bench").collection("lag");
+    let started = Instant::now();
+    let mut shipped_ms = backups.ship_log().await?.shipped_ms;
+    let mut greatest = 0.0_f64;
     let mut ticks = tokio::time::interval(Duration::from_millis(100));
     while started.elapsed() < WATCHED {
         ticks.tick().await;

@@ -88,10 +88,12 @@ impl CatchUp {
         };
         let before = writes.run(targets.to_vec(), keys).await?;
 
-        let (started, documents) = (Instant::now(), keys.len());
+        let started = Instant::now();
+        let documents = keys.len();
         coffer.cluster().join(id).await?;
         let during = {
-            let (targets, keys) = (targets.to_vec(), Arc::clone(keys));
+            let targets = targets.to_vec();
+            let keys = Arc::clone(keys);
             tokio::spawn(async move { writes.run(targets, &keys).await })
         };
         let cluster = &*coffer.cluster();
@@ -99,7 +101,8 @@ impl CatchUp {
         wait_for("the new member to be there", Duration::from_secs(300), async || {
             let of =
                 |id: u64| async move { cluster.member(id).status().await.map_err(|error| error.to_string()) };
-            let (first, new) = (of(leader).await?, of(id).await?);
+            let first = of(leader).await?;
+            let new = of(id).await?;
             // Up to the entries being written at that moment.
             if new.applied_index + 1000 >= first.applied_index && new.applied_index > 0 {
                 Ok(())

@@ -90,7 +90,8 @@ async fn transfer(coffer: &mut Coffer) -> anyhow::Result<(Duration, u64)> {
     client.admin().transfer_leader(None).await?;
     tokio::time::sleep(Duration::from_millis(1000)).await;
     stop.send_replace(true);
-    let (mut acknowledged, mut failed) = (Vec::new(), 0);
+    let mut acknowledged = Vec::new();
+    let mut failed = 0;
     for writer in writers {
         let (times, failures) = writer.await?;
         acknowledged.extend(times);
@@ -106,7 +107,8 @@ async fn write(
     stopped: watch::Receiver<bool>,
     begun: Instant,
 ) -> (Vec<Duration>, u64) {
-    let (mut times, mut failed) = (Vec::new(), 0);
+    let mut times = Vec::new();
+    let mut failed = 0;
     while !*stopped.borrow() {
         match documents.insert_one(doc! { "text": "beside a transfer" }).await {
             Ok(_) => times.push(begun.elapsed()),

@@ -86,7 +86,9 @@ impl Import {
         let start = Instant::now();
         let mut clients = Vec::new();
         for (index, target) in targets.iter().cycle().take(self.clients).enumerate() {
-            let (target, next, plan) = (Arc::clone(target), Arc::clone(&next), *self);
+            let target = Arc::clone(target);
+            let next = Arc::clone(&next);
+            let plan = *self;
             clients.push(tokio::spawn(async move {
                 let mut rng = ChaCha8Rng::seed_from_u64(index as u64);
                 loop {

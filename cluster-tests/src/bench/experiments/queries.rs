@@ -126,7 +126,8 @@ impl Queries {
     ) -> anyhow::Result<[f64; 3]> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let groups: Vec<i64> = (0..query.times).map(|_| rng.random_range(0..self.records / GROUP)).collect();
-        let (mut took, mut answers) = ([const { Vec::new() }; 3], Vec::new());
+        let mut took = [const { Vec::new() }; 3];
+        let mut answers = Vec::new();
         for group in &groups {
             // The others have no members to ask either.
             let options =

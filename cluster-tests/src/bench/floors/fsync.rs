@@ -35,7 +35,8 @@ pub fn fsync(files: usize) -> anyhow::Result<Fsync> {
     let taken = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..files)
             .map(|index| {
-                let (path, turn) = (folder.path().join(index.to_string()), &turn);
+                let path = folder.path().join(index.to_string());
+                let turn = &turn;
                 scope.spawn(move || append(&path, turn))
             })
             .collect();

@@ -132,7 +132,8 @@ pub(super) fn digits(value: f64) -> String {
 /// # Errors
 /// If the comments are missing.
 pub fn replace(document: &str, report: &Report) -> anyhow::Result<String> {
-    let (begin, end) = (format!("<!-- begin {} -->\n", report.name), format!("<!-- end {} -->", report.name));
+    let begin = format!("<!-- begin {} -->\n", report.name);
+    let end = format!("<!-- end {} -->", report.name);
     let (before, rest) =
         document.split_once(&begin).with_context(|| format!("no line says `{}`", begin.trim_end()))?;
     let Some((_, after)) = rest.split_once(&end) else { bail!("no line says `{end}`") };

@@ -79,8 +79,8 @@ pub fn svg(report: &Report) -> String {
 }
 
 fn with_ratio(picture: Document, ratio: &Ratio, y: f64) -> Document {
-    let (axis, length) =
-        (LEFT + LONGEST * 0.6, (ratio.value().log2().clamp(-3.0, 3.0) * LONGEST / 6.0).round());
+    let axis = LEFT + LONGEST * 0.6;
+    let length = (ratio.value().log2().clamp(-3.0, 3.0) * LONGEST / 6.0).round();
     let bar = Rectangle::new()
         .set("x", axis + length.min(0.0))
         .set("y", y + 2.0)

@@ -47,7 +47,8 @@ pub(super) async fn measure(sides: &[Side<'_>]) -> anyhow::Result<Finding> {
     for (name, percent) in QUANTILES {
         let mut after_call = Vec::new();
         for (side, _, delays) in &mut all {
-            let (system, delay) = (side.system.name(), quantile(&mut delays.after_acknowledgement, percent));
+            let system = side.system.name();
+            let delay = quantile(&mut delays.after_acknowledgement, percent);
             numbers.push(Number::new(format!("{system}: after the acknowledgement, {name}"), delay, "ms"));
             let delay = quantile(&mut delays.after_call, percent);
             numbers.push(Number::new(format!("{system}: after the call, {name}"), delay, "ms"));
@@ -72,7 +73,8 @@ async fn sample(
     key: u64,
     delays: &mut Delays,
 ) -> anyhow::Result<()> {
-    let (value, called) = ([0; VALUE_SIZE], Instant::now());
+    let value = [0; VALUE_SIZE];
+    let called = Instant::now();
     let elapsed = || called.elapsed().as_secs_f64() * 1000.0;
     let event = async {
         // A new stream of MongoDB may begin with the last write before it.

@@ -123,11 +123,13 @@ async fn alternate(
         false => 250,
     });
     for seed in 0..LOAD_TIME.div_duration_f64(length) as u64 {
-        let (value_size, arrivals) = (VALUE_SIZE, Arrivals::Closed);
+        let value_size = VALUE_SIZE;
+        let arrivals = Arrivals::Closed;
         let load = Load { workload, clients, value_size, arrivals, warm_up: length / 4, length, seed };
         // The later one has more data, and the compactions of the earlier one.
         for place in if seed % 2 == 0 { [0, 1] } else { [1, 0] } {
-            let (column, condition) = (&mut columns[place], conditions[place]);
+            let column = &mut columns[place];
+            let condition = conditions[place];
             let measure = load.run(targets.clone(), &keys);
             let measured = match condition {
                 Condition::Default => measure.await?,

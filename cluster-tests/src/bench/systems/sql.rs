@@ -122,8 +122,8 @@ impl Sql {
         let mut shell = shell.with_context(|| format!("starting the shell of {}", dialect.name))?;
         let (input, output) =
             shell.stdin.take().zip(shell.stdout.take()).context("the shell has no pipes")?;
-        let (output, processes) =
-            (BufReader::new(output).lines(), server.into_iter().chain([shell]).collect());
+        let output = BufReader::new(output).lines();
+        let processes = server.into_iter().chain([shell]).collect();
         let mut sql = Self { dialect, input, output, _processes: processes, _folder: folder };
         sql.query(&format!("CREATE TABLE docs (id integer PRIMARY KEY, doc {})", sql.dialect.json)).await?;
         Ok(sql)

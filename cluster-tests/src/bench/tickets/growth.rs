@@ -62,7 +62,8 @@ async fn measure(
     length: Duration,
 ) -> anyhow::Result<Growth> {
     idle::wait().await?;
-    let (mut times, begun) = ([Vec::new(), Vec::new()], Instant::now());
+    let mut times = [Vec::new(), Vec::new()];
+    let begun = Instant::now();
     for turn in (0..MAX_TURNS).take_while(|turn| *turn < MIN_TURNS || begun.elapsed() < ROW_TIME) {
         let [small, large] = commands(turn);
         let large = databases[1].turn(large, length).await.context(name.to_owned())?;

@@ -87,7 +87,8 @@ async fn single_documents(systems: &[Box<dyn System>]) -> anyhow::Result<Vec<Rat
         ("read one, local", Workload::Read(Freshness::Local)),
     ] {
         for (clients, who) in [(1, "1 client"), (64, "64 clients")] {
-            let (length, arrivals) = (Duration::from_millis(500), Arrivals::Closed);
+            let length = Duration::from_millis(500);
+            let arrivals = Arrivals::Closed;
             let plan = Plan {
                 workload,
                 clients,
@@ -170,9 +171,12 @@ impl Sides {
     /// The milliseconds of a command on each side, where it is repeated for `length`.
     async fn turn(&mut self, mut command: Document, length: Duration) -> anyhow::Result<[f64; 2]> {
         command.insert("$db", self.database);
-        let (request, mut times, mut answers) = (message(1, &command, None)?, [0.0; 2], Vec::new());
+        let request = message(1, &command, None)?;
+        let mut times = [0.0; 2];
+        let mut answers = Vec::new();
         for (leader, time) in self.leaders.iter_mut().zip(&mut times) {
-            let (begun, mut count) = (Instant::now(), 1.0);
+            let begun = Instant::now();
+            let mut count = 1.0;
             let first = replies(leader, &request).await?;
             while begun.elapsed() < length {
                 replies(leader, &request).await?;

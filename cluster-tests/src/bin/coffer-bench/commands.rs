@@ -244,7 +244,8 @@ async fn change_streams(out: &Path) -> anyhow::Result<()> {
     // For a thousand connections, here and in MongoDB, which inherits the limit.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
-    let (coffer, mongodb) = (MongoWire::start().await?, start_mongodb().await?);
+    let coffer = MongoWire::start().await?;
+    let mongodb = start_mongodb().await?;
     let report = streams::run(&coffer, mongodb.as_ref()).await?;
     Box::new(coffer).stop().await?;
     if let Some(mongodb) = mongodb {

@@ -105,7 +105,8 @@ fn histories_without_a_mistake_hold() {
 fn every_kind_of_mistake_is_found_in_every_workload() {
     let mut rng = seeded();
     let unseen: BTreeSet<_> = UNSEEN.iter().map(|(workload, mistake, _)| (*workload, *mistake)).collect();
-    let (mut missed, mut kinds) = (Vec::new(), 0);
+    let mut missed = Vec::new();
+    let mut kinds = 0;
     for workload in simulated() {
         for mistake in MISTAKES {
             if unseen.contains(&(workload, mistake)) {

@@ -46,7 +46,8 @@ pub(super) fn simulate<S: Store>(
     let mut clients: Vec<Client> = (0..CLIENTS)
         .map(|process| Client { process, call: None, answer: None, from_the_future: false })
         .collect();
-    let (mut script, mut next_process) = (Script::default(), CLIENTS);
+    let mut script = Script::default();
+    let mut next_process = CLIENTS;
     let mut run = Simulation { past: vec![store.clone()], store, late: Vec::new(), mistake, begun: 0 };
     // The event to be answered from a later state, with its call and time.
     let mut future: Option<(usize, Call, usize)> = None;

@@ -79,7 +79,8 @@ fn list(numbers: &[i64]) -> Value {
 
 /// A list that lacks one of the newer elements in the middle.
 fn with_a_hole(old: &Value, new: &Value) -> Option<Value> {
-    let (old, mut new) = (old.as_list()?, new.as_list()?.to_vec());
+    let old = old.as_list()?;
+    let mut new = new.as_list()?.to_vec();
     (new.len() > old.len() + 1).then(|| new.remove(old.len()))?;
     Some(Value::List(new))
 }
@@ -140,7 +141,8 @@ fn statements(transaction: &Value) -> impl Iterator<Item = (&str, i64, &Value)> 
 impl<const STATEMENTS: usize> Store for Lists<STATEMENTS> {
     fn ask(&self, number: i64, rng: &mut ChaCha8Rng) -> (&'static str, Value) {
         let statements = (0..rng.random_range(1..=STATEMENTS)).map(|at| {
-            let (key, element) = (rng.random_range(0..KEYS), number * STATEMENTS as i64 + at as i64);
+            let key = rng.random_range(0..KEYS);
+            let element = number * STATEMENTS as i64 + at as i64;
             let reads = rng.random_range(0..5) < 2;
             if reads { statement("r", key, Value::Nil) } else { statement("append", key, int(element)) }
         });
@@ -167,7 +169,8 @@ impl<const STATEMENTS: usize> Store for Lists<STATEMENTS> {
 
     fn half(&self, argument: &Value) -> Option<Self> {
         let mut appends = statements(argument).filter(|(operation, ..)| *operation == "append");
-        let ((_, key, element), _) = (appends.next()?, appends.next()?);
+        let (_, key, element) = appends.next()?;
+        appends.next()?;
         let mut half = self.clone();
         half.0.entry(key).or_default().push(element.as_int()?);
         Some(half)
@@ -289,7 +292,8 @@ impl Store for Elements {
     }
 
     fn torn(old: &Value, new: &Value) -> Option<Value> {
-        let ((key, old), (_, new)) = (parts(old), parts(new));
+        let (key, old) = parts(old);
+        let (_, new) = parts(new);
         Some(pair(int(key), with_a_hole(old, new)?))
     }
 }
@@ -355,7 +359,8 @@ impl Store for Stairs {
             return Ok(list(&self.0));
         }
         let (document, version) = parts(argument);
-        let (document, version) = (document as usize, version.as_int().unwrap());
+        let document = document as usize;
+        let version = version.as_int().unwrap();
         if self.0[document] != version - 1 {
             return Err("mismatch");
         }
@@ -376,7 +381,8 @@ impl Store for Stairs {
     }
 
     fn torn(old: &Value, new: &Value) -> Option<Value> {
-        let (old, new) = (old.as_list()?, new.as_list()?);
+        let old = old.as_list()?;
+        let new = new.as_list()?;
         let first = old.iter().zip(new).position(|(old, new)| old != new)?;
         Some(Value::list(old[..=first].iter().chain(&new[first + 1..]).cloned()))
     }
@@ -420,7 +426,8 @@ impl Store for Counters {
     }
 
     fn torn(old: &Value, new: &Value) -> Option<Value> {
-        let ((key, old), (_, new)) = (parts(old), parts(new));
+        let (key, old) = parts(old);
+        let (_, new) = parts(new);
         Some(pair(int(key), pair(old.as_list()?[0].clone(), new.as_list()?[1].clone())))
     }
 }
@@ -468,7 +475,8 @@ impl Store for Versions {
     }
 
     fn torn(old: &Value, new: &Value) -> Option<Value> {
-        let (old, mut new) = (old.as_list()?, new.as_list()?.to_vec());
+        let old = old.as_list()?;
+        let mut new = new.as_list()?.to_vec();
         new[1] = old[1].clone();
         Some(Value::List(new))
     }

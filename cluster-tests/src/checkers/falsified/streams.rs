@@ -42,7 +42,8 @@ fn history(first: &Events, rng: &mut ChaCha8Rng) -> Script {
     for (stream, covered) in COVERED.iter().enumerate() {
         let mut events = if stream == 0 { first.clone() } else { events() };
         events.retain(|(change, _)| covered.contains(&database_of(*change)));
-        let (number, mut read) = (int(stream as i64), 0);
+        let number = int(stream as i64);
+        let mut read = 0;
         while read < events.len() {
             let end = events.len().min(read + rng.random_range(0..4));
             let event = |at: usize| Value::list([int(events[at].0), int(events[at].1), token(2 * at + 2)]);

@@ -10,7 +10,8 @@ use super::graph::Step;
 pub(super) fn describe(cycle: &[Step<'_>], operations: &[Operation<'_>]) -> Violation {
     let next = cycle.iter().cycle().skip(1);
     let steps = cycle.iter().zip(next).map(|((from, reason), (to, _))| {
-        let (from, to) = (operations[*from].invoked(), operations[*to].invoked());
+        let from = operations[*from].invoked();
+        let to = operations[*to].invoked();
         match reason {
             Reason::WriteWrite(key) => format!("T{from} appended to key {} before T{to}", Show(key)),
             Reason::WriteRead(key) => format!("T{from}'s append to key {} was read by T{to}", Show(key)),

@@ -39,7 +39,8 @@ pub(super) fn dependencies<'a>(
     lists: &BTreeMap<&'a Value, List<'a>>,
 ) -> Result<Vec<Dependency<'a>>, Vec<Violation>> {
     let committed = committed(operations, lists);
-    let (mut dependencies, mut violations) = (Vec::new(), Vec::new());
+    let mut dependencies = Vec::new();
+    let mut violations = Vec::new();
     let mut depend = |from, to, reason| {
         if from != to {
             dependencies.push(Dependency { from, to, reason });

@@ -160,15 +160,18 @@ fn read_skew_and_a_lost_update_are_found() {
 
 #[test]
 fn a_long_fork_is_found() {
-    let (one, other) = ([read(1, &[1]), read(2, &[])], [read(1, &[]), read(2, &[2])]);
+    let one = [read(1, &[1]), read(2, &[])];
+    let other = [read(1, &[]), read(2, &[2])];
     let script = overlapping(&[&[append(1, 1)], &[append(2, 2)], &one, &other]);
     script.violates_both("long fork", &[0, 1, 2, 3, 4, 5, 6, 7]);
 }
 
 /// A history of a database with snapshot isolation, in which the first committer wins.
 fn snapshot_history(transactions: i64, rng: &mut ChaCha8Rng) -> Script {
-    let (mut script, mut lists) = (Script::default(), BTreeMap::<i64, Vec<i64>>::new());
-    let (mut open, mut elements) = (BTreeMap::new(), 0..);
+    let mut script = Script::default();
+    let mut lists = BTreeMap::<i64, Vec<i64>>::new();
+    let mut open = BTreeMap::new();
+    let mut elements = 0..;
     for number in 0..transactions {
         let process = rng.random_range(0..4);
         if let Some((statements, written)) = open.remove(&process) {
@@ -181,7 +184,8 @@ fn snapshot_history(transactions: i64, rng: &mut ChaCha8Rng) -> Script {
                 script = script.fail(process, "aborted");
             }
         }
-        let (mut statements, mut written) = (Vec::new(), BTreeMap::new());
+        let mut statements = Vec::new();
+        let mut written = BTreeMap::new();
         for element in elements.by_ref().take(3) {
             let key = number / 10 + rng.random_range(0..6);
             let list = lists.entry(key).or_default();

@@ -34,7 +34,8 @@ impl<'a> Transaction<'a> {
         }
         for (key, snapshot) in &transaction.reads {
             if let Some(element) = transaction.appended(key).find(|element| snapshot.contains(element)) {
-                let (key, element) = (Show(key), Show(element));
+                let key = Show(key);
+                let element = Show(element);
                 return Err(format!("key {key}: a transaction read {element} before it appended it"));
             }
         }

@@ -49,7 +49,8 @@ impl Checker for LinearizableAccounts {
         for (source, operation) in operations.iter().enumerate() {
             match effect(operation) {
                 Ok(Some((bank, effect))) => {
-                    let (invoked, returned) = (operation.invoked(), operation.returned());
+                    let invoked = operation.invoked();
+                    let returned = operation.returned();
                     let own = BankOperation { invoked, returned, effect, source };
                     banks.entry(bank).or_default().push(own);
                 }
@@ -57,7 +58,9 @@ impl Checker for LinearizableAccounts {
                 Err(why) => return Verdict::Undecided(why),
             }
         }
-        let (mut violations, mut undecided, mut looked_at) = (Vec::new(), Vec::new(), 0);
+        let mut violations = Vec::new();
+        let mut undecided = Vec::new();
+        let mut looked_at = 0;
         for (bank, own) in banks {
             looked_at += own.len() as u64;
             match Search::new(own, [INITIAL; SIZE]).run(MOST_STEPS) {
@@ -112,7 +115,9 @@ fn transfer(operation: &Operation<'_>) -> Option<(i64, Transfer)> {
         let own = entries.iter().find(|(key, _)| matches!(key, Value::Keyword(word) if word == name));
         own.and_then(|(_, value)| value.as_int())
     };
-    let (from, to, amount) = (field("from")?, field("to")?, field("amount")?);
+    let from = field("from")?;
+    let to = field("to")?;
+    let amount = field("amount")?;
     let bank = bank_of_account(from);
     let place = |account: i64| usize::try_from(account.rem_euclid(ACCOUNTS)).ok();
     (bank == bank_of_account(to)).then_some((bank, Transfer { from: place(from)?, to: place(to)?, amount }))
@@ -122,7 +127,8 @@ fn transfer(operation: &Operation<'_>) -> Option<(i64, Transfer)> {
 fn describe(bank: i64, operations: &[Operation<'_>], stuck: &Stuck) -> Violation {
     let blocked = &operations[stuck.blocked];
     let account = |place: usize| bank * ACCOUNTS + i64::try_from(place).unwrap_or_default();
-    let (mut shown, mut hint) = (vec![blocked], String::new());
+    let mut shown = vec![blocked];
+    let mut hint = String::new();
     let what = match effect(blocked) {
         Ok(Some((_, Effect::Read(seen)))) => {
             let differs = (0..SIZE).filter(|place| seen[*place] != stuck.balances[*place]);
@@ -143,11 +149,13 @@ fn describe(bank: i64, operations: &[Operation<'_>], stuck: &Stuck) -> Violation
             format!("a read returned {}", differs.join(", "))
         }
         Ok(Some((_, Effect::Moved(Transfer { from, amount, .. })))) => {
-            let (from, holds) = (account(from), stuck.balances[from]);
+            let holds = stuck.balances[from];
+            let from = account(from);
             format!("a transfer of {amount} from account {from} was acknowledged, but it had only {holds}")
         }
         Ok(Some((_, Effect::Uncovered(Transfer { from, amount, .. })))) => {
-            let (from, holds) = (account(from), stuck.balances[from]);
+            let holds = stuck.balances[from];
+            let from = account(from);
             format!("a transfer of {amount} from account {from} was refused, but it had {holds}")
         }
         Ok(None) | Err(_) => "an operation fits nowhere".to_owned(),

@@ -116,7 +116,8 @@ impl Search {
                 let Some((mark, rest)) = choices.last_mut() else {
                     return SearchResult::Stuck(self.best.expect("a search that ends was somewhere"));
                 };
-                let (mark, next) = (*mark, rest.pop());
+                let mark = *mark;
+                let next = rest.pop();
                 self.undo_to(mark);
                 if let Some((optional, place)) = next {
                     self.put_in(optional, place);
@@ -180,7 +181,8 @@ impl Search {
             }
         }
         let Some((place, read, seen)) = next else { return (None, None) };
-        let (mut due, mut free): (Balances, Vec<Transfer>) = (self.balances, Vec::new());
+        let mut due: Balances = self.balances;
+        let mut free: Vec<Transfer> = Vec::new();
         let left = self.order.required_left().chain(self.order.optional_left());
         for (_, operation) in left.filter(|(_, operation)| operation.invoked < read.returned) {
             match operation.effect {

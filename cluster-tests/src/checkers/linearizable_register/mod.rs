@@ -59,7 +59,8 @@ fn judge(history: &History, bounds: SearchBounds) -> Verdict {
             _ => return Verdict::Undecided(malformed(operation)),
         }
     }
-    let (mut violations, mut undecided) = (strays(&operations), Vec::new());
+    let mut violations = strays(&operations);
+    let mut undecided = Vec::new();
     let mut looked_at = 0;
     for (key, sources) in keys {
         let register = match numbered(&operations, &sources) {
@@ -83,7 +84,8 @@ fn judge(history: &History, bounds: SearchBounds) -> Verdict {
 }
 
 fn malformed(operation: &Operation<'_>) -> String {
-    let (at, function) = (operation.invoked(), operation.function());
+    let at = operation.invoked();
+    let function = operation.function();
     format!("event {at} is not an operation on a register: {function} {}", Show(operation.argument()))
 }
 
@@ -201,6 +203,7 @@ fn describe(key: &Value, operations: &[Operation<'_>], sources: &[usize], stuck:
 fn called(operation: &Operation<'_>) -> String {
     let value = operation.result().unwrap_or(operation.argument());
     let refused = if operation.outcome() == EventKind::Fail { " (refused: mismatch)" } else { "" };
-    let (function, process) = (operation.function(), operation.invoke.process);
+    let function = operation.function();
+    let process = operation.invoke.process;
     format!("{function} {}{refused} of process {process} at event {}", Show(value), operation.invoked())
 }

@@ -116,7 +116,8 @@ impl<'a> Search<'a> {
                 let Some(choice) = choices.last_mut() else {
                     return SearchResult::Stuck(self.best.expect("a search that ends was somewhere"));
                 };
-                let (mark, next) = (choice.mark, choice.rest.pop());
+                let mark = choice.mark;
+                let next = choice.rest.pop();
                 self.undo_to(mark);
                 if let Some((optional, place)) = next {
                     self.put_in(optional, place);
@@ -189,7 +190,9 @@ impl<'a> Search<'a> {
 
     fn put_in(&mut self, optional: bool, place: usize) {
         let operation = if optional { self.order.optional[place] } else { self.order.required[place] };
-        let (state, owes_observer, last_change) = (self.state, self.owes_observer, self.last_change);
+        let state = self.state;
+        let owes_observer = self.owes_observer;
+        let last_change = self.last_change;
         let base = self.order.put_in(optional, place);
         self.trail.push(Step { optional, place, state, owes_observer, base, last_change });
         if let Some(new) = operation.effect.change(self.state) {

@@ -164,7 +164,8 @@ fn really_linearizable(shape: &Shape, rng: &mut ChaCha8Rng) -> History {
     let mut script = Script::default();
     let mut registers: HashMap<i64, Value> = HashMap::new();
     let mut zombies: Vec<(String, Value)> = Vec::new();
-    let (mut begun, mut next_process) = (0, shape.clients);
+    let mut begun = 0;
+    let mut next_process = shape.clients;
     // The answer if it takes effect; `None` for a rejected swap.
     let act = |registers: &mut HashMap<i64, Value>, function: &str, argument: &Value| {
         let [key, value] = argument.as_list().unwrap() else { unreachable!() };
@@ -193,7 +194,8 @@ fn really_linearizable(shape: &Shape, rng: &mut ChaCha8Rng) -> History {
                 begun += 1;
                 let key = int(rng.random_range(0..shape.keys));
                 let mut value = || int(rng.random_range(0..shape.values));
-                let (one, other) = (value(), value());
+                let one = value();
+                let other = value();
                 let (function, argument) = match rng.random_range(0..4) {
                     0 | 1 => ("read", pair(key, Value::Nil)),
                     2 => ("write", pair(key, one)),

@@ -129,10 +129,8 @@ fn slow_update(id: u8) -> Document {
 fn star() -> Document {
     const VERTICES: i32 = 40_000;
     let vertex = |index: i32| {
-        let (angle, radius) = (
-            f64::from(index % VERTICES) * TAU / f64::from(VERTICES),
-            if index % 2 == 0 { 10.0 } else { 0.1 },
-        );
+        let angle = f64::from(index % VERTICES) * TAU / f64::from(VERTICES);
+        let radius = if index % 2 == 0 { 10.0 } else { 0.1 };
         bson!([radius * angle.cos(), radius * angle.sin()])
     };
     doc! { "type": "Polygon", "coordinates": [(0..=VERTICES).map(vertex).collect::<Vec<_>>()] }

@@ -81,7 +81,9 @@ impl Fault for ClientFlood {
         }
         let client = field.cluster.client()?;
         for number in 0..CALLS {
-            let (client, calls, patience) = (client.clone(), Arc::clone(&self.calls), self.patience);
+            let client = client.clone();
+            let calls = Arc::clone(&self.calls);
+            let patience = self.patience;
             self.tasks.spawn(async move {
                 loop {
                     if matches!(timeout(patience, call(&client, number)).await, Ok(Err(_))) {

@@ -87,7 +87,8 @@ impl ClientGreedy {
     pub async fn start(&mut self, address: String) -> anyhow::Result<()> {
         let client = Client { address, tls: self.tls.clone(), outcomes: self.outcomes.clone() };
         timeout(FILLING, client.prepare()).await.context("storing the data")??;
-        let ((stop, stopped), (end, ended)) = (oneshot::channel(), oneshot::channel());
+        let (stop, stopped) = oneshot::channel();
+        let (end, ended) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         self.running = Some(Running { client: client.clone(), stop, ended });
         std::thread::spawn(move || {

@@ -161,7 +161,8 @@ impl ClientHeavy {
         timeout(FILLING, filling).await.context("storing the data")??;
         let message: Arc<[u8]> = raw_message(1, &self.request.command())?.into();
         for _ in 0..AT_ONCE {
-            let (address, message) = (address.to_owned(), Arc::clone(&message));
+            let address = address.to_owned();
+            let message = Arc::clone(&message);
             self.calls.spawn(async move {
                 let reply = MongoConnection::open(&address).await?.exchange_raw(&message).await?;
                 let is_refusal = reply.get_f64("ok")? != 1.0;

@@ -20,7 +20,8 @@ impl Line {
     /// If no port is free.
     pub async fn to(address: &str) -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("a port for a client")?;
-        let (own, member) = (listener.local_addr()?.to_string(), address.to_owned());
+        let own = listener.local_addr()?.to_string();
+        let member = address.to_owned();
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((mut client, _)) = listener.accept().await {

@@ -48,7 +48,8 @@ pub async fn open_cursors(
 ) -> (usize, Option<Error>) {
     let calls = (0..count).map(|_| open_cursor(client, database, collection));
     let mut answers = stream::iter(calls).buffer_unordered(AT_ONCE);
-    let (mut opened, mut last) = (0, None);
+    let mut opened = 0;
+    let mut last = None;
     while let Some(answer) = answers.next().await {
         match answer {
             Ok(stays) => opened += usize::from(stays),

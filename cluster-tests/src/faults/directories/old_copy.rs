@@ -40,7 +40,8 @@ pub struct OldCopy {
 impl OldCopy {
     async fn copy(&mut self, field: &mut Battlefield, id: u64, torn: bool) -> anyhow::Result<Option<Copy>> {
         self.copies.remove(&id);
-        let (own, copy) = (field.cluster.member(id).data_dir(), place(field, id));
+        let own = field.cluster.member(id).data_dir();
+        let copy = place(field, id);
         if torn {
             replace_folder(&own, &copy)?;
         } else {
@@ -73,7 +74,8 @@ impl Fault for OldCopy {
     }
 
     async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
-        let (again, torn) = (rng.random_bool(0.5), rng.random_bool(0.5));
+        let again = rng.random_bool(0.5);
+        let torn = rng.random_bool(0.5);
         let id = match victim(field, rng, NAME).await? {
             Ok(id) => id,
             Err(why) => return Ok(Injection::Skipped(why)),

@@ -43,7 +43,8 @@ pub(super) async fn acknowledged_beyond(field: &Battlefield, id: u64, index: u64
     // The leader tells its peers its last log index with each append, so what arrived later proves at least this.
     let mut sent_after = None;
     while Instant::now() < by {
-        let (filter, update) = (doc! { "_id": 1 }, doc! { "$inc": { "n": 1_i64 } });
+        let filter = doc! { "_id": 1 };
+        let update = doc! { "$inc": { "n": 1_i64 } };
         let _ = collection.update_one(&filter, &update, options.clone()).await;
         if let Ok(own) = field.cluster.member(id).status().await
             && own.role() == RaftRole::Leader

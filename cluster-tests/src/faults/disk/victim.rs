@@ -34,7 +34,8 @@ pub(super) fn obstacle(field: &mut Battlefield) -> Option<Injection> {
 
 /// A member that serves: the leader or a follower with equal probability.
 pub(super) async fn choose(field: &mut Battlefield, rng: &mut ChaCha8Rng) -> Option<u64> {
-    let (mut leaders, mut followers) = (Vec::new(), Vec::new());
+    let mut leaders = Vec::new();
+    let mut followers = Vec::new();
     let wants_leader = rng.random_bool(0.5);
     for id in field.free() {
         match field.cluster.member(id).status().await {

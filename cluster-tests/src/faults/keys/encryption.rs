@@ -75,8 +75,10 @@ impl Fault for EncryptionOff {
 
     async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
         let keys = operator(field)?.key_admin();
-        let (mut by, mut stages) = (Instant::now() + STALLED, BTreeSet::new());
-        let (mut asked, mut last) = (false, String::new());
+        let mut by = Instant::now() + STALLED;
+        let mut stages = BTreeSet::new();
+        let mut asked = false;
+        let mut last = String::new();
         while Instant::now() < by {
             if !asked {
                 match keys.set_encryption(true).await {

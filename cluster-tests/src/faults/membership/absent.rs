@@ -86,7 +86,8 @@ impl Fault for StartWithout {
         for member in field.cluster.members_mut().iter_mut().filter(|member| member.id() != absent) {
             member.start()?;
         }
-        let (client, by) = (operator(field)?, Instant::now() + WORKS);
+        let client = operator(field)?;
+        let by = Instant::now() + WORKS;
         while let Ok(result) =
             timeout(by.saturating_duration_since(Instant::now()), commit_under(&client, successor)).await
         {
@@ -121,7 +122,8 @@ impl Fault for StartWithout {
 async fn commit_under(client: &Client, leader: u64) -> coffer_client::Result<()> {
     client.admin().transfer_leader(Some(leader)).await?;
     let transaction = client.begin_transaction(Isolation::Snapshot).await?;
-    let (filter, update) = (doc! { "_id": 0 }, doc! { "$inc": { "commits": 1 } });
+    let filter = doc! { "_id": 0 };
+    let update = doc! { "$inc": { "commits": 1 } };
     let counters = transaction.database(DATABASE).collection("counters");
     counters.update_one(&filter, &update, UpdateOptions::upsert()).await?;
     transaction.commit().await.map(drop)

@@ -33,7 +33,8 @@ impl Fault for NetworkBridge {
             Ok(ids) => ids,
             Err(skipped) => return Ok(skipped),
         };
-        let (bridge, rest) = (ids[0], &ids[1..]);
+        let bridge = ids[0];
+        let rest = &ids[1..];
         let (left, right) = rest.split_at(rest.len() / 2);
         super::network(field)?.partition(&[left.to_vec(), right.to_vec()]);
         Ok(Injection::Installed(format!("only member {bridge} reaches both {left:?} and {right:?}")))

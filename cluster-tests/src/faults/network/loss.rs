@@ -31,7 +31,8 @@ impl Fault for NetworkLoss {
     }
 
     async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
-        let (loss, reset) = (rng.random_range(0.01..=0.2), rng.random_range(0.0..=0.01));
+        let loss = rng.random_range(0.01..=0.2);
+        let reset = rng.random_range(0.0..=0.01);
         super::set_quality(field, rng, NAME, LinkState::lossy(loss, reset))
     }
 

@@ -100,7 +100,8 @@ impl Builder {
                 return Err(format!("time {} follows time {}", event.time, before.time));
             }
         }
-        let (process, function) = (event.process, &event.function);
+        let process = event.process;
+        let function = &event.function;
         if event.kind == EventKind::Invoke {
             if let Some(open) = self.open.insert(process, function.clone()) {
                 return Err(format!("process {process} invokes {function} before its {open} has completed"));

@@ -36,7 +36,8 @@ fn random_value(rng: &mut ChaCha8Rng, depth: usize) -> Value {
 fn random_history(rng: &mut ChaCha8Rng) -> History {
     let mut history = History { workload: "list-append".to_owned(), events: Vec::new() };
     let mut open: Vec<Option<String>> = vec![None; 5];
-    let (mut index, mut time) = (0, 0);
+    let mut index = 0;
+    let mut time = 0;
     for _ in 0..rng.random_range(0..60) {
         let process = rng.random_range(0..open.len());
         let (kind, function, error) = match open[process].take() {

@@ -67,7 +67,8 @@ fn draw_span(group: &mut Group, time: &Time, y: f64, fault: &FaultSpan, class: &
     ));
     let x = time.x(fault.from);
     if fault.outcome == "skipped" {
-        let (top, bottom) = (y + LANE / 2.0 - 3.0, y + LANE / 2.0 + 3.0);
+        let top = y + LANE / 2.0 - 3.0;
+        let bottom = y + LANE / 2.0 + 3.0;
         group.append(line((x, top), (x, bottom), "skipped").add(said));
         return;
     }

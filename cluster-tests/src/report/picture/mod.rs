@@ -81,7 +81,8 @@ fn subtitle(timeline: &Timeline) -> String {
         1 => "one violation".to_owned(),
         count => format!("{count} violations"),
     };
-    let (length, members) = (span(timeline.length), timeline.members.len());
+    let length = span(timeline.length);
+    let members = timeline.members.len();
     let skipped = timeline.faults.len() - done;
     format!("{length}, {members} members, {done} faults ({skipped} skipped), {violations}")
 }

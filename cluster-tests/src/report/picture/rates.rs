@@ -130,7 +130,9 @@ impl Panel<'_> {
     }
 
     fn frame(&self, group: &mut Group, name: &str, unit: &str) {
-        let (left, right, bottom) = (self.time.left, self.time.right(), self.top + PANEL);
+        let left = self.time.left;
+        let right = self.time.right();
+        let bottom = self.top + PANEL;
         for part in [0.0, 0.5, 1.0] {
             let y = bottom - PANEL * part;
             group.append(line((left, y), (right, y), if part == 0.0 { "edge" } else { "grid" }));

@@ -55,7 +55,8 @@ impl Case {
 
     /// Every part changes from round to round, so that a short run has each.
     pub(super) fn of(round: i64) -> Self {
-        let (lap, index) = (round as usize / INDEXES.len(), round as usize % INDEXES.len());
+        let lap = round as usize / INDEXES.len();
+        let index = round as usize % INDEXES.len();
         let read = (lap + index) % Read::ALL.len();
         let variant = (lap / Read::ALL.len() + lap % Read::ALL.len() + index) % VARIANTS;
         Self {

@@ -60,7 +60,8 @@ impl Predicates {
 
     async fn race(&self, context: &WorkloadContext, process: &mut Process, case: Case, rng: &mut ChaCha8Rng) {
         let mut rival = process.sibling();
-        let (first, second) = (Claim { context, case, side: 0 }, Claim { context, case, side: 1 });
+        let first = Claim { context, case, side: 0 };
+        let second = Claim { context, case, side: 1 };
         process.invoke("claim", case.value());
         let Some(one) = begin(context, process, self.isolation).await else { return };
         rival.invoke("claim", case.value());
@@ -100,7 +101,8 @@ impl Claim<'_> {
 
     async fn statements(self, transaction: &Transaction) -> Result<(), Error> {
         let Self { context, case, side } = self;
-        let (database, rival) = (transaction.database(&context.database), 1 - side);
+        let database = transaction.database(&context.database);
+        let rival = 1 - side;
         if case.read.run(&database, &case.collection(side), case.index, case.document(rival)).await? > 0 {
             return Err(Error::Invalid("the rival's document is there".into()));
         }
@@ -118,7 +120,8 @@ impl Claim<'_> {
 
 /// Counts the matches in all collections of a round. Returns whether that succeeded.
 async fn count(context: &WorkloadContext, process: &mut Process, case: Case) -> bool {
-    let (database, mut matches) = (context.client.database(&context.database), 0);
+    let database = context.client.database(&context.database);
+    let mut matches = 0;
     process.invoke("read", Value::ints([case.round]));
     for collection in case.collections() {
         match Read::Find.run(&database, &collection, case.index, case.document(0)).await {

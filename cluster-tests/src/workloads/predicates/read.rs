@@ -77,7 +77,8 @@ impl Read {
         let filter = &index.filter;
         let stage = index.stage.clone().unwrap_or_else(|| doc! { "$match": filter });
         let field = wanted.keys().next().map_or("_id", String::as_str);
-        let (change, unwind) = (doc! { "$set": { "seen": true } }, doc! { "$unwind": "$found" });
+        let change = doc! { "$set": { "seen": true } };
+        let unwind = doc! { "$unwind": "$found" };
         let collated = |mut command: Document| {
             command
                 .extend(index.collation.clone().map(|collation| ("collation".to_owned(), collation.into())));

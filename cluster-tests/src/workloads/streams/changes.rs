@@ -40,7 +40,8 @@ impl Change {
     }
 
     pub(super) async fn make(self, collection: &Collection) -> Result<(), Error> {
-        let (filter, options) = (self.filter(), UpdateOptions::default());
+        let filter = self.filter();
+        let options = UpdateOptions::default();
         match self.kind {
             Kind::Insert => collection.insert_one(self.document()).await.map(drop),
             Kind::Update => collection.update_one(&filter, &self.update(), options).await.map(drop),
@@ -50,7 +51,8 @@ impl Change {
     }
 
     pub(super) fn model(self) -> WriteModel {
-        let (filter, upsert) = (self.filter(), false);
+        let filter = self.filter();
+        let upsert = false;
         match self.kind {
             Kind::Insert => WriteModel::InsertOne(self.document()),
             Kind::Update => WriteModel::UpdateOne { filter, update: (&self.update()).into(), upsert },

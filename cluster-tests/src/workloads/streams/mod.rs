@@ -196,12 +196,14 @@ impl Workload for Streams {
 
     async fn finish(&self, context: &WorkloadContext, process: &mut Process) {
         for (stream, reader) in self.readers().iter().enumerate() {
-            let (mut reader, number) = (reader.lock().await, Value::Int(stream as i64));
+            let mut reader = reader.lock().await;
+            let number = Value::Int(stream as i64);
             while self.catch_up(context, process, &mut reader).await {
                 process.invoke("compare", Value::list([number.clone()]));
                 match source(context, stream).await {
                     Ok(source) => {
-                        let (mirror, source) = (reader.mirror().hash(), source.hash());
+                        let mirror = reader.mirror().hash();
+                        let source = source.hash();
                         process.ok(Value::list([number, Value::Text(mirror), Value::Text(source)]));
                         break;
                     }

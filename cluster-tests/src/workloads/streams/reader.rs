@@ -166,7 +166,8 @@ impl Reader {
         size: i32,
     ) -> anyhow::Result<(ChangeStream, Vec<Document>)> {
         let connection = timeout(GREETING, MongoConnection::open(address)).await??;
-        let (first, second) = (database(context, 0), database(context, 1));
+        let first = database(context, 0);
+        let second = database(context, 1);
         let (scope, filter) = match self.stream {
             // The filter keeps the drops of other databases from ending this stream.
             0 => (Scope::Set, Some(doc! { "ns.db": { "$in": [&first, &second] } })),

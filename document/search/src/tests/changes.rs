@@ -18,7 +18,8 @@ fn random_command<R: Rng>(
 ) -> BTreeMap<u32, Option<Document>> {
     let count = [1, 5, 60, 700][random.random_range(0..4)];
     let share_deleted = [0.0, 0.0, 0.3, 0.97][random.random_range(0..4)];
-    let (start, is_scattered) = (random.random_range(0..IDS), random.random_bool(0.5));
+    let start = random.random_range(0..IDS);
+    let is_scattered = random.random_bool(0.5);
     let change = |place| {
         let id = if is_scattered { random.random_range(0..IDS) } else { (start + place) % IDS };
         (id, (!random.random_bool(share_deleted)).then(|| document(random)))
@@ -89,7 +90,8 @@ fn exact_searches_equal_those_of_a_fresh_index_and_recall_holds() {
             continue;
         }
         index.verify().unwrap();
-        let (fresh, queries) = (index.fresh(), embedder.vectors(random, 5, 0.0));
+        let fresh = index.fresh();
+        let queries = embedder.vectors(random, 5, 0.0);
         assert_eq!(index.totals().unfit, fresh.totals().unfit);
         for filter in [doc! {}, doc! { "tag": 1 }] {
             queries
@@ -109,7 +111,8 @@ fn a_vector_is_found_as_soon_as_it_is_written() {
     let documents = embedder.vectors(random, 700, 0.0).into_iter().map(|vector| doc! { "v": vector });
     let mut index = Index::of_vectors(Embedder::DIMENSIONS, "euclidean").with(documents);
     for _ in 0..300 {
-        let (id, vector) = (random.random_range(0..1100), embedder.vector(random, 0.0));
+        let id = random.random_range(0..1100);
+        let vector = embedder.vector(random, 0.0);
         index.write([(id, Some(doc! { "v": &vector }))].into());
         assert_eq!(index.approximate(&vector, &doc! {})[0], (id, 1.0));
     }

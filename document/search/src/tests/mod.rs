@@ -178,9 +178,11 @@ impl Index {
 
     /// The share of the ten closest that approximate searches find.
     fn recall(&self, queries: &[Vec<f32>], filter: &Document) -> f64 {
-        let (mut found, mut all) = (0, 0);
+        let mut found = 0;
+        let mut all = 0;
         for query in queries {
-            let (exact, approximate) = (self.exact(query, filter), self.approximate(query, filter));
+            let exact = self.exact(query, filter);
+            let approximate = self.approximate(query, filter);
             found += exact.iter().filter(|hit| approximate.contains(hit)).count();
             all += exact.len();
         }

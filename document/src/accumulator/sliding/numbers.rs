@@ -85,7 +85,8 @@ mod tests {
     #[test]
     fn numbers_are_found_by_their_place() {
         let mut random = seeded();
-        let (mut numbers, mut expected) = (Numbers::default(), Vec::new());
+        let mut numbers = Numbers::default();
+        let mut expected = Vec::new();
         for step in 0..30_000 {
             // First many, then few again.
             if step < 20_000 || expected.is_empty() {

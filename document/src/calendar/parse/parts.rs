@@ -38,8 +38,9 @@ impl Parts {
             ));
         }
         let day = self.day()?;
-        let (hour, minute, second) =
-            (self.hour.unwrap_or(0), self.minute.unwrap_or(0), self.second.unwrap_or(0));
+        let hour = self.hour.unwrap_or(0);
+        let minute = self.minute.unwrap_or(0);
+        let second = self.second.unwrap_or(0);
         // The end of a day can be written as hour 24, and a leap second as second 60.
         let is_time =
             (hour < 24 || (hour == 24 && minute == 0 && second == 0)) && minute < 60 && second <= 60;
@@ -65,7 +66,8 @@ impl Parts {
             if natural.iter().any(Option::is_some) {
                 return Err(failure("Mixing of ISO dates with natural dates is not allowed"));
             }
-            let (week, day) = (self.iso_week.unwrap_or(1), self.iso_day.unwrap_or(1));
+            let week = self.iso_week.unwrap_or(1);
+            let day = self.iso_day.unwrap_or(1);
             return match self.iso_year {
                 Some(year) if (1..=53).contains(&week) && (1..=7).contains(&day) => {
                     Ok(Civil::from_iso_week(year, week, day))

@@ -18,7 +18,8 @@ pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
     ("$setUnion", |values, row| Ok(List(union(values, row)?.into_bump_slice()))),
     ("$setIntersection", |values, row| {
         let [first, second] = *values else { return Err(Declined) };
-        let (mut common, second) = (row.list(8), union(&[second], row)?);
+        let mut common = row.list(8);
+        let second = union(&[second], row)?;
         for member in union(&[first], row)? {
             common.extend(search(&second, member, row)?.is_ok().then_some(member));
         }
@@ -38,7 +39,8 @@ pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
         Ok(Boolean(row.compare(List(&union(&[first], row)?), List(&union(&[second], row)?))?.is_eq()))
     }),
     ("$setDifference", |values, row| {
-        let (mut left, mut known) = (row.list(8), union(&values[1..], row)?);
+        let mut left = row.list(8);
+        let mut known = union(&values[1..], row)?;
         for element in array(values[0], row)?.values()? {
             let element = element?;
             left.extend(insert(&mut known, element, row)?.then_some(element));

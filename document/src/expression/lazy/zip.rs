@@ -99,7 +99,8 @@ impl Lazy for Zip {
 
     fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
         let row = bindings.row;
-        let (mut columns, mut lengths) = (Vec::new(), row.list(self.inputs.len()));
+        let mut columns = Vec::new();
+        let mut lengths = row.list(self.inputs.len());
         for input in all_in_place(&self.inputs, bindings)? {
             if !input.is_array() {
                 return if input.is_nullish() { Ok(RawValue::Null) } else { Err(Declined) };

@@ -2,7 +2,8 @@ use super::*;
 
 #[test]
 fn sums_and_products() {
-    let (max, max_long) = (i32::MAX, i64::MAX);
+    let max = i32::MAX;
+    let max_long = i64::MAX;
     check([
         (bson!({"$add": []}), bson!(0)),
         (bson!({"$add": ["$int", 1]}), bson!(8)),

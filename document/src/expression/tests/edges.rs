@@ -169,8 +169,10 @@ fn texts_of_the_ends() {
 /// Years before 1 and after 9999. The calendar repeats after 400 years, so the year 0 equals 2000.
 #[test]
 fn far_dates() {
-    let (year_0, year_1) = (date(-62_167_219_200_000), date(-62_135_596_800_000));
-    let (last, year_10000) = (date(253_402_300_799_999), date(253_402_300_800_000));
+    let year_0 = date(-62_167_219_200_000);
+    let year_1 = date(-62_135_596_800_000);
+    let last = date(253_402_300_799_999);
+    let year_10000 = date(253_402_300_800_000);
     check([
         (bson!({"$year": year_0.clone()}), bson!(0)),
         (bson!({"$year": date(-62_167_219_200_001)}), bson!(-1)),

@@ -89,7 +89,8 @@ fn truths(truths: [bool; 6]) -> [Outcome; 6] {
 
 /// Families of operators, and their results.
 fn families() -> Vec<(&'static [&'static str], [Outcome; 6])> {
-    let (ok, null) = (Ok::<Bson, i32>, || Ok(Bson::Null));
+    let ok = Ok::<Bson, i32>;
+    let null = || Ok(Bson::Null);
     let object = || bson!({"x": 1, "y.z": 2, "$w": 3});
     let array = || bson!([3, 1, 2]);
     let numbers = |of_array: Bson| {

@@ -19,7 +19,8 @@ pub(super) fn agrees(text: &Bson, document: &Document, variables: &Variables) ->
     let bytes = document.to_vec().unwrap();
     let row = Row::new(&bytes, variables);
     let Ok(value) = expression.in_place(&row) else { return false };
-    let (value, expected) = (value.decode_optional().unwrap(), expression.evaluate(document, variables));
+    let value = value.decode_optional().unwrap();
+    let expected = expression.evaluate(document, variables);
     let is_same = match (&value, &expected) {
         (Some(value), Ok(Some(expected))) => identical(value, expected),
         (value, expected) => value.is_none() && *expected == Ok(None),
@@ -94,7 +95,8 @@ fn zips_and_set_fields_agree() {
 fn doubles_are_rounded_by_their_exact_values() {
     let mut random = seeded();
     let rounds = (0..40_000).filter(|round| {
-        let (digits, places) = (10_i64.pow(random.random_range(1..17)), random.random_range(0..16));
+        let digits = 10_i64.pow(random.random_range(1..17));
+        let places = random.random_range(0..16);
         // Many are at a half, or next to one.
         let number = random.random_range(-digits..digits) as f64 / 10_f64.powi(places + 1);
         let number = [number, number.next_up(), number.next_down()][round % 3];

@@ -65,7 +65,9 @@ pub(super) fn random_expression(
         };
     }
     let mut inner = || random_expression(random, operators, depth - 1);
-    let (a, b, c) = (inner(), inner(), inner());
+    let a = inner();
+    let b = inner();
+    let c = inner();
     match random.random_range(0..30) {
         0 => bson!({"$map": {"input": a, "in": b}}),
         1 => bson!({"$filter": {"input": a, "cond": b, "limit": c}}),
@@ -102,7 +104,8 @@ pub(super) fn random_expression(
 fn random_expressions_are_evaluated_alike() {
     let mut random = seeded();
     let operators = operators::all();
-    let (mut values, mut errors) = (0, 0);
+    let mut values = 0;
+    let mut errors = 0;
     for _ in 0..20_000 {
         let expression = random_expression(&mut random, &operators, 3);
         let document = random_document(&mut random, 3);

@@ -103,7 +103,8 @@ fn ranges_of_ids() {
 #[test]
 fn every_match_is_in_the_range() {
     let mut random = seeded();
-    let (mut matches, mut narrow) = (0, 0);
+    let mut matches = 0;
+    let mut narrow = 0;
     for _ in 0..300 {
         let pool: Vec<Bson> = (0..6).map(|_| random_value(&mut random, 1)).collect();
         for _ in 0..40 {

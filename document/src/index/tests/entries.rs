@@ -172,7 +172,8 @@ fn first_keys_have_the_order_of_a_sort() {
             })
             .map(|(path, ascending): (String, bool)| (path, Bson::Int32(if ascending { 1 } else { -1 })))
             .collect();
-        let (spec, sort) = (spec(key.clone()), Sort::parse(&key).unwrap());
+        let spec = spec(key.clone());
+        let sort = Sort::parse(&key).unwrap();
         let documents: Vec<(Vec<Vec<u8>>, Document)> = (0..40)
             .map(|_| random_document(&mut random, 3))
             .filter_map(|document| Some((spec.entries(&document).ok()?.keys, document)))

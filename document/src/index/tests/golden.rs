@@ -6,8 +6,9 @@ use crate::{INDEX_KEY_VERSION, IndexSpec};
 
 /// The number of entries, and a checksum of all their bytes.
 fn entries(key: Document, values: impl IntoIterator<Item = Bson>) -> (usize, u32) {
-    let (spec, mut count, mut hasher) =
-        (IndexSpec::parse(&doc! {"key": key}).unwrap(), 0, crc32fast::Hasher::new());
+    let spec = IndexSpec::parse(&doc! {"key": key}).unwrap();
+    let mut count = 0;
+    let mut hasher = crc32fast::Hasher::new();
     for value in values {
         let entries = spec.entries(&doc! {"_id": 1, "v": value}).unwrap();
         for (place, key) in entries.keys.iter().enumerate() {

@@ -243,7 +243,8 @@ fn whatever_is_read_can_be_shown_and_read_again() {
         if let Ok(parsed) = IndexSpec::parse(&spec) {
             read += 1;
             // Not by `==`, since NaN is never equal to itself.
-            let (shown, again) = (parsed.to_document(), parse(parsed.to_document()).to_document());
+            let shown = parsed.to_document();
+            let again = parse(parsed.to_document()).to_document();
             assert!(identical(&again.into(), &shown.into()), "{spec}");
             let _ = parsed.entries(&random_document(&mut random, 3));
         }

@@ -178,8 +178,10 @@ impl Decimal {
                 Self::Finite { negative, coefficient: a, exponent: a_exponent },
                 Self::Finite { coefficient: b, exponent: b_exponent, .. },
             ) => {
-                let (exponent, distance) = (a_exponent.min(b_exponent), a_exponent.abs_diff(b_exponent));
-                let (a, b) = (UBig::from(a), UBig::from(b));
+                let exponent = a_exponent.min(b_exponent);
+                let distance = a_exponent.abs_diff(b_exponent);
+                let a = UBig::from(a);
+                let b = UBig::from(b);
                 let rest = if a_exponent >= b_exponent {
                     // The power can have twelve thousand digits; its remainder has no more than the divisor.
                     a % &b * power_modulo(distance, &b) % b
@@ -286,7 +288,8 @@ fn count_digits(value: &UBig) -> u32 {
 
 /// 10^`exponent` modulo `divisor`, by repeated squaring.
 fn power_modulo(mut exponent: u32, divisor: &UBig) -> UBig {
-    let (mut result, mut power) = (UBig::ONE % divisor, UBig::from(10u8) % divisor);
+    let mut result = UBig::ONE % divisor;
+    let mut power = UBig::from(10u8) % divisor;
     while exponent > 0 {
         if exponent % 2 == 1 {
             result = result * &power % divisor;

@@ -71,7 +71,8 @@ impl Decimal {
         };
         // Computes both logarithms with extra digits, so that the quotient is as exact as one that is rounded once.
         let spare = context(PRECISION + 16);
-        let (value, base) = (spare.ln(&self.to_float(), None), spare.ln(&base.to_float(), None));
+        let value = spare.ln(&self.to_float(), None);
+        let base = spare.ln(&base.to_float(), None);
         match (value, base) {
             (Ok(value), Ok(base)) => {
                 from_float(context(PRECISION).div(value.value().repr(), base.value().repr()))
@@ -190,7 +191,8 @@ mod tests {
             (Decimal::exp, "NaN", "NaN"),
         ];
         for (index, (function, value, expected)) in cases.into_iter().enumerate() {
-            let (result, expected) = (function(decimal(value)), decimal(expected));
+            let result = function(decimal(value));
+            let expected = decimal(expected);
             let same = result == expected || result.subtract(expected).to_i64() == Some(0);
             assert!(same, "case {index}, {value}: {result:?}");
         }
@@ -199,7 +201,9 @@ mod tests {
     #[test]
     fn functions_of_two() {
         type Function = fn(Decimal, Decimal) -> Decimal;
-        let (pow, log, atan2): (Function, Function, Function) = (Decimal::pow, Decimal::log, Decimal::atan2);
+        let pow: Function = Decimal::pow;
+        let log: Function = Decimal::log;
+        let atan2: Function = Decimal::atan2;
         for (a, function, b, expected) in [
             ("2", pow, "0.5", "1.414213562373095048801688724209698"),
             ("1.1", pow, "2", "1.21"),
@@ -221,7 +225,8 @@ mod tests {
             ("5", atan2, "-Infinity", "3.141592653589793238462643383279503"),
             ("5", atan2, "Infinity", "0"),
         ] {
-            let (result, expected) = (function(decimal(a), decimal(b)), decimal(expected));
+            let result = function(decimal(a), decimal(b));
+            let expected = decimal(expected);
             let same = result == expected || result.subtract(expected).to_i64() == Some(0);
             assert!(same, "{a} and {b}: {result:?}");
         }

@@ -124,7 +124,8 @@ fn rounding_is_symmetric() {
             let more: u32 = random.random_range(1..1_000_000_000);
             format!("{coefficient}{more}E{}", random.random_range(-60..60))
         };
-        let (a, b) = (operand(), operand());
+        let a = operand();
+        let b = operand();
         let sum = add(&bson(&a), &bson(&b));
         let negated = add(&bson(&format!("-{a}")), &bson(&format!("-{b}")));
         let (Some(Bson::Decimal128(sum)), Some(Bson::Decimal128(negated))) = (sum, negated) else {
@@ -139,8 +140,9 @@ fn rounding_is_symmetric() {
 #[test]
 fn products_quotients_and_remainders() {
     type Operation = fn(Decimal, Decimal) -> Decimal;
-    let (times, by, rest): (Operation, Operation, Operation) =
-        (Decimal::multiply, Decimal::divide, Decimal::remainder);
+    let times: Operation = Decimal::multiply;
+    let by: Operation = Decimal::divide;
+    let rest: Operation = Decimal::remainder;
     for (a, operation, b, expected) in [
         ("1.10", times, "-3", "-3.30"),
         (
@@ -191,7 +193,8 @@ fn division_agrees_with_multiplication() {
             let coefficient = random.random_range(1..1_000_000_000_000_000u128);
             finite(random.random(), coefficient, random.random_range(-8..8))
         };
-        let (a, b) = (operand(), operand());
+        let a = operand();
+        let b = operand();
         let rest = a.remainder(b);
         let whole = a.subtract(rest).divide(b);
         assert_eq!(whole.round_to(0, Rounding::TowardZero).subtract(whole).multiply(b).add(rest), rest);

@@ -211,7 +211,8 @@ impl<H: Host> ByIndex<H> {
         if keys.len() > 1 && self.index.is_multikey {
             return Ok(false);
         }
-        let (is_listed, count) = (keys.len() >= MAX_PROBED, keys.len() as u64);
+        let is_listed = keys.len() >= MAX_PROBED;
+        let count = keys.len() as u64;
         self.spend(count * if is_listed { LISTED_COST } else { PROBE_COST });
         if self.credit.take_if(|credit| *credit == 0).is_some() {
             self.table = self.gather(other, field, context);

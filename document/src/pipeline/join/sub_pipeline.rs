@@ -81,7 +81,8 @@ impl SubPipeline {
             )));
         }
         pipeline.check_metadata()?;
-        let (collection, depth) = (collection.unwrap_or_default(), scope.depth + 1);
+        let collection = collection.unwrap_or_default();
+        let depth = scope.depth + 1;
         let Some(view) = variables.view(&collection).filter(|_| pipeline.reads_collection()) else {
             return Ok(Self { collection, correlations: correlations(&pipeline), pipeline, view: None });
         };
@@ -163,7 +164,8 @@ impl SubPipeline {
             (Some(view), None) => return view.whole.start(&self.collection, None, context),
             (Some(view), Some(filter)) => {
                 let stages = [&view.stages[..], &[doc! {"$match": filter}], &view.own_stages].concat();
-                let (known, variables) = (&self.pipeline.nested, &context.variables);
+                let known = &self.pipeline.nested;
+                let variables = &context.variables;
                 let pipeline =
                     Pipeline::parse_ending_as(&stages, known, variables, PipelineKind::Lookup, view.depth)?;
                 return pipeline.start(&self.collection, None, context);

@@ -26,7 +26,8 @@ pub(super) fn keys_of(values: &[RawValue<'_>], collation: &Collation) -> Result<
 
 /// A filter for the documents with one of `values` at `field`.
 pub(super) fn one_of(field: &str, values: Vec<Bson>) -> Document {
-    let (mut parts, mut others) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut others = Vec::new();
     for value in values {
         match value {
             // In an `$in` it would be a pattern.

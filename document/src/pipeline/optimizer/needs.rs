@@ -18,7 +18,8 @@ use crate::{
 /// without a pipeline goes if none is. A field is pruned behind its last reader, if a later stage would copy it.
 pub(in crate::pipeline) fn narrow(stages: &mut Vec<Written>, wanted: UsedFields) -> UsedFields {
     stages.retain(|written| !matches!(written.stage, Stage::Prune(_)));
-    let (mut needed, mut is_copied) = (wanted, false);
+    let mut needed = wanted;
+    let mut is_copied = false;
     for at in (0..stages.len()).rev() {
         match &stages[at].stage {
             Stage::Lookup(lookup) if lookup.other.is_plain() && !needed.touches(lookup.result.text()) => {

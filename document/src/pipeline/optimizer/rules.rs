@@ -95,7 +95,8 @@ fn filter_ahead(
         return Ok(None);
     };
     let passed = &stages[target];
-    let (mut going, mut staying) = (Vec::new(), Vec::new());
+    let mut going = Vec::new();
+    let mut staying = Vec::new();
     let mut is_renamed = false;
     for (name, condition) in conditions(filter) {
         let used = UsedFields::of_condition(name, condition);

@@ -18,7 +18,10 @@ pub(super) fn parse(argument: &Bson, scope: &Scope<'_>) -> Result<Group, Documen
             format!("Argument to $bucket stage must be an object, but found {}", type_name(argument)),
         ));
     };
-    let (mut value, mut boundaries, mut default, mut output) = (None, None, None, None);
+    let mut value = None;
+    let mut boundaries = None;
+    let mut default = None;
+    let mut output = None;
     for (name, argument) in fields {
         match (name.as_str(), argument) {
             ("groupBy", _) if is_computed(argument) => {

@@ -38,7 +38,10 @@ impl BucketAuto {
         let Bson::Document(fields) = argument else {
             return Err(wrong(40240, "The argument to $bucketAuto must be an object"));
         };
-        let (mut value, mut buckets, mut granularity, mut output) = (None, None, None, None);
+        let mut value = None;
+        let mut buckets = None;
+        let mut granularity = None;
+        let mut output = None;
         for (name, argument) in fields {
             match (name.as_str(), argument) {
                 ("groupBy", _) if is_computed(argument) => {

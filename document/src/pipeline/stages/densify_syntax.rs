@@ -110,7 +110,8 @@ impl Densify {
         let range = stage.require("range")?;
         let Bson::Document(range) = range else { return Err(stage.wrong_type("range", range, "object")) };
         let range = Specification::of("$densify.range", range, &["step", "unit", "bounds"])?;
-        let (step, bounds) = (range.require("step")?, range.require("bounds")?);
+        let step = range.require("step")?;
+        let bounds = range.require("bounds")?;
         let unit = range.text("unit")?.map(parse_unit).transpose()?;
         let step = parse_step(step, unit)?;
         let range = parse_range(bounds, &step, !partitions.is_empty())?;

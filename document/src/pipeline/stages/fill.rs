@@ -15,7 +15,8 @@ pub(super) fn expand(argument: &Bson) -> Result<Vec<Document>, DocumentError> {
             "output field in '$fill' must contain an object with at least one element",
         )
     })?;
-    let (mut carried, mut values) = (Document::new(), Document::new());
+    let mut carried = Document::new();
+    let mut values = Document::new();
     for (path, fill) in output {
         let Bson::Document(fill) = fill else {
             return Err(DocumentError::location(

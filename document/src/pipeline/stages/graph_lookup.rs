@@ -51,8 +51,13 @@ impl GraphLookup {
                 type_name(argument)
             )));
         };
-        let (mut start, mut from, mut to, mut result, mut depth) = (None, None, None, None, None);
-        let (mut max_depth, mut restriction) = (u64::MAX, Document::new());
+        let mut start = None;
+        let mut from = None;
+        let mut to = None;
+        let mut result = None;
+        let mut depth = None;
+        let mut max_depth = u64::MAX;
+        let mut restriction = Document::new();
         for (name, value) in fields {
             let path = match name.as_str() {
                 "from" => continue,

@@ -38,8 +38,9 @@ impl Lookup {
         };
         let known = ["from", "let", "pipeline", "localField", "foreignField", "as"];
         let stage = Specification::of("$lookup", fields, &known)?;
-        let (local, foreign, result) =
-            (stage.text("localField")?, stage.text("foreignField")?, stage.text("as")?);
+        let local = stage.text("localField")?;
+        let foreign = stage.text("foreignField")?;
+        let result = stage.text("as")?;
         let result = result.ok_or_else(|| failed("must specify 'as' field for a $lookup".to_owned()))?;
         let equal = match (local, foreign) {
             (Some(local), Some(foreign)) => {
@@ -67,7 +68,8 @@ impl Lookup {
             None => Definitions::default(),
         };
         let variables = Arc::new(definitions.declare(scope.variables));
-        let (from, pipeline) = (fields.get("from"), fields.get("pipeline"));
+        let from = fields.get("from");
+        let pipeline = fields.get("pipeline");
         let other = SubPipeline::parse("$lookup", from, pipeline, PipelineKind::Lookup, &variables, scope)?;
         Ok(Self { other, equal, definitions, result: plain_path::PlainPath::parse(result)? })
     }

@@ -26,7 +26,8 @@ impl Prune {
         if row.len() < variables.thresholds.wide_row_bytes {
             return Ok(Flow::Same);
         }
-        let (mut elements, mut writer) = (Elements::of(row)?, Writer::new(out));
+        let mut elements = Elements::of(row)?;
+        let mut writer = Writer::new(out);
         while let Some(element) = elements.take()? {
             if !self.0.contains(element.name) {
                 writer.copy(element.whole)?;

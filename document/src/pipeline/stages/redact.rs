@@ -104,7 +104,8 @@ impl Redact {
 
     /// Appends what remains within a document or an array of `row`.
     fn descend(&self, of: u8, bytes: &[u8], row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
-        let (mut elements, mut left) = (Elements::of(bytes)?, Writer::new(out));
+        let mut elements = Elements::of(bytes)?;
+        let mut left = Writer::new(out);
         while let Some(element) = elements.take()? {
             let flow = match element.kind {
                 kind::DOCUMENT => row.within(element.value, |level| self.flow(level))?,
@@ -162,12 +163,14 @@ mod tests {
 
     #[test]
     fn an_encoded_row_loses_what_the_decoded_one_does() {
-        let (mut random, variables) = (coffer_testkit::seeded(), Default::default());
+        let mut random = coffer_testkit::seeded();
+        let variables = Default::default();
         let text = bson!({"$cond": [{"$isNumber": "$a"}, "$$PRUNE", {"$cond": [{"$isArray": "$b"}, "$$KEEP", "$$DESCEND"]}]});
         let stage = Redact::parse(&text, &Scope { variables: &variables, depth: 0, index: 0 }).unwrap();
         for _ in 0..10_000 {
             let document = random_document(&mut random, 4);
-            let (bytes, mut out) = (document.to_vec().unwrap(), Vec::new());
+            let bytes = document.to_vec().unwrap();
+            let mut out = Vec::new();
             let flow = stage.in_place(&Row::new(&bytes, &variables), &mut out).unwrap().unwrap();
             let left = (flow != Flow::Nothing).then_some(if flow == Flow::Same { bytes } else { out });
             assert_eq!(left, stage.apply(document, &variables).unwrap().map(|left| left.to_vec().unwrap()));

@@ -184,7 +184,8 @@ mod tests {
     #[test]
     fn only_rows_surely_behind_the_cutoff_are_rejected() {
         let sort = Sort::parse_with(&doc! {"name": 1}, Collation::SIMPLE).unwrap();
-        let (order, variables) = (ByFields { sort, cutoff: AtomicU64::new(u64::MAX) }, Variables::default());
+        let order = ByFields { sort, cutoff: AtomicU64::new(u64::MAX) };
+        let variables = Variables::default();
         let row = |name: &str| doc! {"name": name}.to_vec().unwrap();
         let rejects = |name| order.rejects(&Row::light(&row(name), &variables), &mut Vec::new());
         assert!(!rejects("zebra"), "no limit is reached");

@@ -28,7 +28,9 @@ pub(in crate::pipeline) struct Unwind {
 
 impl Unwind {
     pub(super) fn parse(argument: &Bson) -> Result<Self, DocumentError> {
-        let (mut path, mut index, mut preserve) = (None, None, false);
+        let mut path = None;
+        let mut index = None;
+        let mut preserve = false;
         match argument {
             Bson::String(text) => path = Some(text),
             Bson::Document(fields) => {

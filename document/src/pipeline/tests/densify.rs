@@ -87,7 +87,8 @@ fn wrong_specifications() {
         stages.remove(0)
     };
     let range = |range: Bson| one(bson::doc! {}, range);
-    let (early, late) = (date("2020-01-01T00:00:00"), date("2020-01-02T00:00:00"));
+    let early = date("2020-01-01T00:00:00");
+    let late = date("2020-01-02T00:00:00");
     let by = |field: &str, partitions: Bson| {
         one(
             bson::doc! {"field": field, "partitionByFields": partitions},

@@ -60,7 +60,8 @@ fn equal_values() {
         let join = bson!([{"$lookup": {
             "from": "d", "localField": "k", "foreignField": field, "as": "j", "pipeline": [{"$project": {"_id": 1}}]
         }}]);
-        let (row, joined) = (bson!({"k": value.clone()}), bson!({"k": value, "j": found}));
+        let row = bson!({"k": value.clone()});
+        let joined = bson!({"k": value, "j": found});
         // From the second row, a table can be used.
         check(
             [("c", bson!([row.clone(), row])), ("d", there.clone())],
@@ -307,7 +308,8 @@ fn joins_of_a_view_nest_to_the_greatest_depth() {
         collation: Collation::default(),
     };
     for equal in [doc! {}, doc! {"localField": "_id", "foreignField": "_id"}] {
-        let (mut stages, mut wanted) = (Vec::new(), doc! {"_id": 1});
+        let mut stages = Vec::new();
+        let mut wanted = doc! {"_id": 1};
         for _ in 0..MAX_PIPELINE_DEPTH {
             let mut lookup = doc! {"from": "v", "pipeline": stages, "as": "in"};
             lookup.extend(equal.clone());

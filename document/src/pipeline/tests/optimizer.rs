@@ -125,7 +125,8 @@ fn stages(random: &mut impl RngExt, depth: usize) -> Vec<Bson> {
     let mut all = Vec::new();
     for _ in 0..random.random_range(0..3 + 2 * depth) {
         let [one, other, third] = [(); 3].map(|()| path(random));
-        let (read, number) = (format!("${other}"), random.random_range(1..4));
+        let read = format!("${other}");
+        let number = random.random_range(1..4);
         let stage = match random.random_range(0..if depth == 0 { 17 } else { 24 }) {
             0 => bson!({"$match": {one: {"$ne": number}, other: {"$ne": []}}}),
             1 => {
@@ -215,7 +216,8 @@ fn the_rows_are_those_of_the_pipeline_as_it_is_written() {
 /// Stages that a late fetch can follow.
 fn early_stages(random: &mut impl RngExt) -> Vec<Document> {
     Vec::from_iter((0..random.random_range(0..4)).map(|_| {
-        let (one, other) = (path(random), path(random));
+        let one = path(random);
+        let other = path(random);
         match random.random_range(0..10) {
             0 | 1 => doc! {"$sort": {one: 1}},
             2 => doc! {"$set": {one: format!("${other}")}},
@@ -249,12 +251,13 @@ fn paged_facet(random: &mut impl RngExt) -> Vec<Document> {
 
 #[test]
 fn fields_that_are_fetched_behind_a_limit_are_those_that_would_have_travelled() {
-    let (mut random, mut fetching) = (seeded(), [0, 0]);
+    let mut random = seeded();
+    let mut fetching = [0, 0];
     for kind in [0, 1].repeat(9000) {
         let host = collection(&mut random);
         let stages = if kind == 0 { page(&mut random) } else { paged_facet(&mut random) };
-        let (pipeline, options) =
-            (Pipeline::parse(&stages, &variables()).unwrap(), ExecutionOptions::default());
+        let pipeline = Pipeline::parse(&stages, &variables()).unwrap();
+        let options = ExecutionOptions::default();
         fetching[kind] += usize::from(
             pipeline.late.as_ref().is_some_and(|late| late.pays(&host, "c", true, &variables()).unwrap()),
         );
@@ -272,11 +275,13 @@ fn fields_that_are_fetched_behind_a_limit_are_those_that_would_have_travelled() 
 
 #[test]
 fn keys_that_a_scan_has_prepared_give_the_same_rows_and_errors() {
-    let (mut random, mut with_rows) = (seeded(), 0);
+    let mut random = seeded();
+    let mut with_rows = 0;
     for _ in 0..2000 {
         let host = collection(&mut random);
         let [one, other] = [(); 2].map(|()| path(&mut random));
-        let (key, read) = (format!("${one}"), format!("${other}"));
+        let key = format!("${one}");
+        let read = format!("${other}");
         let top = doc! {"$topN": {"n": 2, "sortBy": {other: 1}, "output": "$$ROOT"}};
         let stages = documents(&match random.random_range(0..6) {
             0 => bson!([{"$sort": {one: 1, other: -1}}, {"$limit": 2}]),

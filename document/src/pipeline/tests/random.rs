@@ -39,7 +39,9 @@ fn accumulated(random: &mut impl RngExt) -> Bson {
 }
 
 fn stage(random: &mut impl RngExt, depth: usize) -> Bson {
-    let (one, other, number) = (field(random), field(random), random.random_range(-1..4));
+    let one = field(random);
+    let other = field(random);
+    let number = random.random_range(-1..4);
     let path = format!("${one}");
     let mut nested = || pipeline(random, depth.saturating_sub(1));
     let choice = if depth == 0 { 17 } else { 22 };
@@ -105,7 +107,8 @@ pub(super) fn verbatim(stages: &[Document]) -> Pipeline {
 fn random_pipelines() {
     let mut random = seeded();
     let mut rows: Vec<Document> = Vec::new();
-    let (mut ran, mut empty) = (0, 0);
+    let mut ran = 0;
+    let mut empty = 0;
     for round in 0..6000 {
         if round % 50 == 0 {
             rows = (0..random.random_range(0..12))

@@ -67,7 +67,8 @@ fn examples_of_the_manual() {
 
 #[test]
 fn ends_of_the_types() {
-    let (infinity, nan) = (f64::INFINITY, f64::NAN);
+    let infinity = f64::INFINITY;
+    let nan = f64::NAN;
     let pair = || bson!({"documents": [-1, 0]});
     let with_infinity = || listed(&[bson!(1), bson!(infinity), bson!(2), bson!(4)]);
     let with_nan = || listed(&[bson!(1), dec("NaN"), bson!(2), bson!(4)]);

@@ -12,7 +12,8 @@ fn keys(filter: &Document, hint: Option<&str>, min: Document, max: Document) -> 
         store.insert(doc! {"_id": id, "a": a, "b": b})?;
     }
     let hint = Hint::with_range(hint.map(|name| Hint::Name(name.to_owned())), min, max)?;
-    let (filter, candidates) = (Filter::parse(filter)?, store.candidates());
+    let filter = Filter::parse(filter)?;
+    let candidates = store.candidates();
     let plan = plan(&PlanRequest { hint: hint.as_ref(), ..PlanRequest::new(&filter, 3) }, &candidates)?;
     plan.matches(&store, &filter, &candidates)
         .map(|found| plan.returned_key(&found?.document, &candidates))
@@ -21,7 +22,8 @@ fn keys(filter: &Document, hint: Option<&str>, min: Document, max: Document) -> 
 
 #[test]
 fn bounds_apply_to_whole_keys_in_the_order_of_the_index() {
-    let (ab, none) = (|a: i32, b: i32| doc! {"a": a, "b": b}, Document::new);
+    let ab = |a: i32, b: i32| doc! {"a": a, "b": b};
+    let none = Document::new;
     for (filter, hint, min, max, expected) in [
         (none(), Some("ab"), ab(1, 1), none(), Ok(bson!([ab(1, 1), ab(2, 0)]))),
         (none(), Some("ab"), none(), ab(1, 1), Ok(bson!([ab(1, 2)]))),

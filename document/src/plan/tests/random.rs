@@ -81,7 +81,9 @@ fn path<'s>(random: &mut impl RngExt, specs: &'s [Document]) -> &'s str {
 
 fn condition(random: &mut impl RngExt, pool: &[Bson]) -> Bson {
     let mut operand = || pool.choose(random).unwrap().clone();
-    let (one, two, three) = (operand(), operand(), operand());
+    let one = operand();
+    let two = operand();
+    let three = operand();
     match random.random_range(0..14) {
         0 | 1 => one,
         2 => bson!({"$in": [one, two, three]}),
@@ -145,7 +147,8 @@ fn filter(random: &mut impl RngExt, pool: &[Bson], specs: &[Document], depth: us
 fn partial_filter(random: &mut impl RngExt, pool: &[Bson]) -> Document {
     let path = *["a", "b", "c", "a.b"].choose(random).unwrap();
     let mut operand = || pool.choose(random).unwrap().clone();
-    let (one, two) = (operand(), operand());
+    let one = operand();
+    let two = operand();
     match random.random_range(0..9) {
         0 => doc! {path: {"$exists": true}},
         1 => doc! {path: {"$type": "number"}},
@@ -205,11 +208,14 @@ fn several_scans(
 ) -> Option<(Document, Document)> {
     let key = specs.choose(random).unwrap().get_document("key").unwrap();
     let mut fields = key.iter();
-    let ((first, _), (second, order)) = (fields.next()?, fields.next()?);
+    let (first, _) = fields.next()?;
+    let (second, order) = fields.next()?;
     let turned = if random.random() { 1 } else { -1 };
     let sort = doc! {second: order.as_i32()? * turned};
     let mut operand = || pool.choose(random).unwrap().clone();
-    let (one, two, three) = (operand(), operand(), operand());
+    let one = operand();
+    let two = operand();
+    let three = operand();
     let filter = match random.random_range(0..3) {
         0 => doc! {"$or": [{first: one}, {first: {"$ne": Bson::Null}, second: two}]},
         1 => doc! {"$or": [{first: one, "c": 1}, {first: two, "b": {"$exists": true}}]},
@@ -381,9 +387,10 @@ fn check(
         documents(&expected)
     );
     for found in &found {
-        let (shown, whole) =
-            (projection.apply(&found.document), projection.apply(&store.documents[&found.id]));
-        let (shown, whole) = (shown.unwrap(), whole.unwrap());
+        let shown = projection.apply(&found.document);
+        let whole = projection.apply(&store.documents[&found.id]);
+        let shown = shown.unwrap();
+        let whole = whole.unwrap();
         assert!(same(&shown.clone().into(), &whole.clone().into()), "{}\n{shown} and {whole}", context());
     }
 

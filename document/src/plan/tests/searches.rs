@@ -31,7 +31,8 @@ fn planned(store: &Store, filter: &Document, sort: Option<&Sort>, ranks: bool) -
 
 /// The numbers of matches and of examined documents, after a comparison with a scan.
 fn found(store: &Store, filter: &Document, ranks: bool) -> (u64, u64) {
-    let ((parsed, plan), candidates) = (planned(store, filter, None, ranks), store.candidates());
+    let (parsed, plan) = planned(store, filter, None, ranks);
+    let candidates = store.candidates();
     let mut matches = plan.matches(store, &parsed, &candidates);
     let mut ids: Vec<_> = matches.by_ref().map(|found| found.unwrap().id).collect();
     ids.sort();
@@ -56,7 +57,8 @@ fn terms_give_each_document_once_for_reads_and_writes() {
 #[test]
 fn only_documents_that_can_have_a_best_score_are_read() {
     let store = store(doc! {"v": "text"}, (0..100).map(|more| format!("red {}", "sky ".repeat(more)).into()));
-    let (sort, candidates) = (Sort::parse(&doc! {"s": {"$meta": "textScore"}}).unwrap(), store.candidates());
+    let sort = Sort::parse(&doc! {"s": {"$meta": "textScore"}}).unwrap();
+    let candidates = store.candidates();
     let (filter, plan) = planned(&store, &doc! {"$text": {"$search": "red"}}, Some(&sort), true);
     let mut matches = plan.matches(&store, &filter, &candidates);
     assert_eq!(
@@ -69,7 +71,8 @@ fn only_documents_that_can_have_a_best_score_are_read() {
 fn cells_miss_no_shape_anywhere() {
     let mut random = coffer_testkit::seeded();
     let mut triangle = |size: f64| {
-        let (x, y) = (random.random_range(-180.0..180.0), random.random_range(-89.0..89.0 - size));
+        let x = random.random_range(-180.0..180.0);
+        let y = random.random_range(-89.0..89.0 - size);
         let east = (x + size + 180.0) % 360.0 - 180.0;
         (
             bson!([x, y]),
@@ -77,7 +80,8 @@ fn cells_miss_no_shape_anywhere() {
         )
     };
     let store = store(doc! {"v": "2dsphere"}, (0..300).flat_map(|_| <[Bson; 2]>::from(triangle(8.0))));
-    let (mut matches, mut examined) = (0, 0);
+    let mut matches = 0;
+    let mut examined = 0;
     for number in 1..=20 {
         let (corner, polygon) = triangle(f64::from(number) * 4.0);
         let cap = doc! {"$geoWithin": {"$centerSphere": [corner, f64::from(number) / 15.0]}};

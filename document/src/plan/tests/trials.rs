@@ -9,7 +9,8 @@ const DOCUMENTS: i32 = 8000;
 
 /// The first field of the winner's index, and the entries that the trial has read.
 fn trial(store: &Store, filter: &Document, sort: &Document, limit: Option<u64>) -> (String, usize) {
-    let (filter, sort) = (Filter::parse(filter).unwrap(), Sort::parse(sort).unwrap());
+    let filter = Filter::parse(filter).unwrap();
+    let sort = Sort::parse(sort).unwrap();
     let request = PlanRequest { sort: Some(&sort), limit, ..PlanRequest::new(&filter, DOCUMENTS as u64) };
     let candidates = store.candidates();
     let plans = plans(&request, &candidates).unwrap();
@@ -43,8 +44,8 @@ fn a_winner_hands_over_a_near_page_and_only_the_start_of_a_far_one() {
     for n in 1..=DOCUMENTS {
         store.insert(doc! {"_id": n, "at": n, "tag": 1, "rare": n % 10}).unwrap();
     }
-    let (filter, sort) =
-        (Filter::parse(&doc! {"tag": 1, "rare": 0}).unwrap(), Sort::parse(&doc! {"at": 1}).unwrap());
+    let filter = Filter::parse(&doc! {"tag": 1, "rare": 0}).unwrap();
+    let sort = Sort::parse(&doc! {"at": 1}).unwrap();
     for (limit, keys) in [(20, 200), (300, 64)] {
         let request = PlanRequest {
             sort: Some(&sort),

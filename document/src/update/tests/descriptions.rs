@@ -167,7 +167,8 @@ fn a_description_leads_from_the_old_document_to_the_new_one() {
             continue;
         };
         described[usize::from(is_pipeline)] += 1;
-        let (mirrored, new) = (mirror(&old, &decode_stored(&description).unwrap()), Bson::Document(new));
+        let mirrored = mirror(&old, &decode_stored(&description).unwrap());
+        let new = Bson::Document(new);
         let (mirrored, new) = if is_pipeline { (sorted(&mirrored), sorted(&new)) } else { (mirrored, new) };
         assert!(identical(&mirrored, &new), "{case} gave {mirrored}");
     }

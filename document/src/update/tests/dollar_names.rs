@@ -8,7 +8,8 @@ use crate::{Filter, Rules, Update, Variables};
 
 #[test]
 fn pipelines_and_upserts_write_them_and_operators_keep_them() {
-    let (filter, document) = (Filter::parse(&doc! {}).unwrap(), doc! {"_id": 1, "$a": 1});
+    let filter = Filter::parse(&doc! {}).unwrap();
+    let document = doc! {"_id": 1, "$a": 1};
     for (rules, allowed) in [(Rules::Feature4, Err(52)), (Rules::Feature5, Ok(()))] {
         let variables = Arc::new(Variables::default().with_rules(rules));
         let set = |name: &str| Update::parse_with(&doc! {"$set": {name: 2}}, &[], &variables).unwrap();

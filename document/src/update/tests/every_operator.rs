@@ -22,7 +22,8 @@ fn outcomes(operator: &str) -> [[Outcome; 6]; 3] {
     let only = |index: usize, code: i32, there: [Outcome; 3]| {
         there.map(|there| std::array::from_fn(|place| if place == index { there.clone() } else { Err(code) }))
     };
-    let (gone, array) = (|| Ok(Bson::Undefined), |elements: Bson| Ok(elements));
+    let gone = || Ok(Bson::Undefined);
+    let array = |elements: Bson| Ok(elements);
     match operator {
         "$set" => each(&|_, argument| Ok(argument)),
         "$unset" => each(&|_, _| Ok(Bson::Undefined)),

@@ -63,15 +63,16 @@ fn random_update(random: &mut impl RngExt) -> (Document, Vec<Document>) {
 
 #[test]
 fn an_excerpt_gives_the_bytes_the_description_and_the_error_of_the_whole_document() {
-    let (mut random, mut spliced) = (seeded(), 0);
+    let mut random = seeded();
+    let mut spliced = 0;
     for _ in 0..60_000 {
         let mut document = doc! {"_id": 1};
         document.extend(random_document(&mut random, 3));
         let (text, array_filters) = random_update(&mut random);
         let Ok(update) = Update::parse_with(&text, &array_filters, &Default::default()) else { continue };
         let filter = Filter::parse(&doc! {"a": {"$exists": true}}).unwrap();
-        let (excerpt, stored) =
-            (Excerpt::of_update(&update, &filter, []).unwrap(), document.to_vec().unwrap());
+        let excerpt = Excerpt::of_update(&update, &filter, []).unwrap();
+        let stored = document.to_vec().unwrap();
         let outcome = |before: &Document, encode: &dyn Fn(&Document) -> Vec<u8>| {
             update.apply_described(before, &filter).map(|(updated, description)| match updated {
                 Updated::Changed(after) => Some((encode(&after), description)),

@@ -186,6 +186,7 @@ async fn assume(
     let expiry = SystemTime::try_from(*found.expiration())
         .map_err(|_| KmsError::from_code("ResponseError", "AssumeRole returned an invalid date"))?;
     let token = Some(found.session_token().to_owned());
-    let (id, secret) = (found.access_key_id(), found.secret_access_key());
+    let id = found.access_key_id();
+    let secret = found.secret_access_key();
     Ok(Credentials::new(id, secret, token, Some(expiry), "coffer"))
 }

@@ -204,8 +204,10 @@ impl OwnCredentials {
         let (tell, answer) = watch::channel(None);
         state.asking.insert(about.clone(), answer.clone());
         drop(state);
-        let (base, state) = (self.base.clone(), Arc::clone(&self.state));
-        let (transport, region) = (Arc::clone(transport), region.clone());
+        let base = self.base.clone();
+        let state = Arc::clone(&self.state);
+        let transport = Arc::clone(transport);
+        let region = region.clone();
         tokio::spawn(async move {
             let asked = Asked { about, state };
             let found = match timeout(LIMIT, base.ask(&transport, &region)).await {
@@ -247,7 +249,8 @@ impl Asked {
         match found {
             Ok((credentials, kept)) => {
                 state.failed.remove(&self.about);
-                let (since, given) = (Instant::now(), credentials.clone());
+                let since = Instant::now();
+                let given = credentials.clone();
                 state.held = Some(Held { credentials, kept, since, new: false });
                 Ok(given)
             }

@@ -88,7 +88,8 @@ impl AwsKms {
     where
         F: Future<Output = Result<T, KmsError>> + Send,
     {
-        let (transport, credentials) = (&self.transport, &self.credentials);
+        let transport = &self.transport;
+        let credentials = &self.credentials;
         let used = credentials.current(transport, region).await?;
         let error = match once(transport.kms(region, used.clone()).await?).await {
             Ok(answer) => return Ok(answer),

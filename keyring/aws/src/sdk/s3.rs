@@ -222,7 +222,8 @@ impl Bucket for S3Bucket {
         let markers =
             answer.delete_markers().iter().map(|one| (one.key(), one.version_id(), one.is_latest(), None));
         let versions = stored.chain(markers).filter_map(|(key, id, is_latest, content)| {
-            let (id, is_latest) = (id.unwrap_or("null").to_owned(), is_latest.unwrap_or(true));
+            let id = id.unwrap_or("null").to_owned();
+            let is_latest = is_latest.unwrap_or(true);
             Some(Version { key: key?.to_owned(), id, is_latest, content })
         });
         let given = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_owned);

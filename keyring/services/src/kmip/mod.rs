@@ -121,8 +121,8 @@ fn no_kmip() -> KmsError {
 
 /// `nonce`: what is said about it.
 fn parameters(nonce: Vec<u8>) -> Vec<u8> {
-    let (mode, algorithm) =
-        (Tag::BlockCipherMode.enumeration(GCM), Tag::CryptographicAlgorithm.enumeration(AES));
+    let mode = Tag::BlockCipherMode.enumeration(GCM);
+    let algorithm = Tag::CryptographicAlgorithm.enumeration(AES);
     Tag::CryptographicParameters.structure(&[mode, algorithm, nonce, Tag::TagLength.integer(TAG_LEN)])
 }
 

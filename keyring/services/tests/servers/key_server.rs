@@ -56,7 +56,8 @@ impl KeyServer {
     /// If that fails.
     pub fn ask(&self, command: &str, argument: &str) -> Value {
         let (child, output) = &mut *self.process.lock();
-        let (input, mut line) = (child.stdin.as_mut().expect("its input is piped"), String::new());
+        let input = child.stdin.as_mut().expect("its input is piped");
+        let mut line = String::new();
         writeln!(input, "{}", json!([command, argument]))
             .and_then(|()| output.read_line(&mut line))
             .expect("the service runs");

@@ -97,7 +97,8 @@ async fn an_agents_token_and_a_namespace() {
 }
 
 async fn agent(server: &KeyServer) {
-    let (kms, wrap) = (services(&server.ask("options", "agent")), planned(&server.key));
+    let kms = services(&server.ask("options", "agent"));
+    let wrap = planned(&server.key);
     assert_verdict(&verdict(&kms, &wrap).await, FINE, "agent");
     server.ask("revoke", &server.key);
     assert_verdict(&verdict(&kms, &wrap).await, "Denied PermissionDenied", "agent without policy");
@@ -115,7 +116,8 @@ async fn real_vault_takes_agents_certificates_and_the_printed_commands() {
     let server = KeyServer::start("real-vault");
     agent(&server).await;
     server.ask("mend", "");
-    let (kms, wrap) = (services(&server.ask("options", "cert")), planned(&server.key));
+    let kms = services(&server.ask("options", "cert"));
+    let wrap = planned(&server.key);
     assert_verdict(&verdict(&kms, &wrap).await, FINE, "cert");
     server.ask("delete_role", "");
     assert_verdict(&verdict(&kms, &wrap).await, "Denied LoginRefused", "cert without role");

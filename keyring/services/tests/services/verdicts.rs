@@ -93,8 +93,8 @@ async fn judge(service: &str, rows: &Rows, wrong_kinds: &[&str]) {
     let server = KeyServer::start(service);
     let kms = services(&server.options);
     let wrap = stored(&kms, &server.key).await;
-    let (ciphertext, other) =
-        (wrap.ciphertext.as_deref().unwrap(), wrap.context.clone().with("coffer:member", "2"));
+    let ciphertext = wrap.ciphertext.as_deref().unwrap();
+    let other = wrap.context.clone().with("coffer:member", "2");
     assert_eq!(
         *kms.decrypt(&wrap.region, &wrap.cmk, ciphertext, &wrap.context).await.unwrap().plaintext,
         SECRET

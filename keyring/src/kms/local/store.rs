@@ -57,7 +57,8 @@ impl Store {
         let answer = change(&mut model)?;
         let bytes = serde_json::to_vec_pretty(&model).expect("keys of maps are text");
         let bytes = Zeroizing::new(bytes);
-        let (path, temporary) = (self.path(), self.dir.join("kms.json.tmp"));
+        let path = self.path();
+        let temporary = self.dir.join("kms.json.tmp");
         self.io("write", &temporary, disk.write_synced(&temporary, &bytes))?;
         self.io("replace", &path, disk.rename(&temporary, &path))?;
         self.io("sync", &self.dir, disk.sync_dir(&self.dir))?;

@@ -477,7 +477,8 @@ fn jitter_shortens_the_pauses_of_a_healthy_member_only() {
 fn regions_that_stand_by_are_asked_less_often() {
     let mut scene = Scene::three();
     scene.run(HOUR);
-    let (often, seldom) = (scene.asked(&home()), scene.asked(&away()));
+    let often = scene.asked(&home());
+    let seldom = scene.asked(&away());
     assert!((115..=121).contains(&often) && (29..=32).contains(&seldom), "{often} {seldom}");
     assert!(scene.last.alerts.is_empty());
 }

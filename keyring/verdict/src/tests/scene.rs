@@ -102,7 +102,8 @@ impl Scene {
 
     /// Runs until `condition`, at most for `time`; returns how long it took.
     pub(super) fn run_until(&mut self, time: Duration, condition: impl Fn(&Self) -> bool) -> Duration {
-        let (start, until) = (self.now, self.now + time);
+        let start = self.now;
+        let until = self.now + time;
         while !condition(self) {
             assert!(self.step(until) || condition(self), "not within {time:?}: {:?}", self.last);
         }

@@ -98,7 +98,8 @@ impl Content {
         self.dirty.retain(|range| range.generation > generation);
         let lost = std::mem::take(&mut self.lost);
         self.overwritten.retain(|old| {
-            let (from, to) = (old.at, old.at + old.bytes.len() as u64);
+            let from = old.at;
+            let to = old.at + old.bytes.len() as u64;
             old.generation > generation || lost.iter().any(|range| range.0 < to && from < range.1)
         });
         self.lost = lost;

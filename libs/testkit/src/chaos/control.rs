@@ -77,7 +77,8 @@ fn carry_out(command: ChaosCommand, disk: &ChaosDisk) -> Result<String, String> 
         }
         ChaosCommand::Status => {
             let (names, files) = disk.unsynced().map_err(|error| error.to_string())?;
-            let (faults, struck) = (disk.faults(), disk.struck());
+            let faults = disk.faults();
+            let struck = disk.struck();
             return Ok(format!("struck={struck} unsynced_names={names} held_files={files} {faults:?}"));
         }
         ChaosCommand::Full => Box::new(|faults| faults.full = true),

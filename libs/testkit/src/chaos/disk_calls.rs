@@ -79,7 +79,8 @@ impl Disk for ChaosDisk {
     /// A directory moves name by name, so a power loss can divide it. Only temporary ones are renamed, which RocksDB's
     /// checkpoints make.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (&absolute(from)?, &absolute(to)?);
+        let from = &absolute(from)?;
+        let to = &absolute(to)?;
         self.strike(Operation::Rename, to)?;
         let mut recorder = self.recorder()?;
         let moved = hold_at(&recorder, from)?;
@@ -101,7 +102,8 @@ impl Disk for ChaosDisk {
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (&absolute(from)?, &absolute(to)?);
+        let from = &absolute(from)?;
+        let to = &absolute(to)?;
         self.strike(Operation::Make, to)?;
         let mut recorder = self.recorder()?;
         let after = hold_at(&recorder, from)?;

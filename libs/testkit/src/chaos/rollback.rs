@@ -66,7 +66,8 @@ fn take_content(path: &Path, content: &Content, dice: &mut Dice, loss: &mut Powe
         }
         // The oldest change is the durable one, so it is applied last.
         for old in content.overwritten().iter().rev() {
-            let (start, end) = (from.max(old.at), to.min(old.at + old.bytes.len() as u64));
+            let start = from.max(old.at);
+            let end = to.min(old.at + old.bytes.len() as u64);
             if start < end {
                 let within = |offset: u64| usize::try_from(offset - old.at).map_err(io::Error::other);
                 file.write_all_at(&old.bytes[within(start)?..within(end)?], start)?;

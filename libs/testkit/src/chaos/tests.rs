@@ -43,7 +43,8 @@ impl Model {
 
     fn check(&self, found: &[u8], what: &str) {
         let lens = self.since.iter().map(Vec::len).chain([self.durable.len()]);
-        let (shortest, longest) = (lens.clone().min().unwrap(), lens.max().unwrap());
+        let shortest = lens.clone().min().unwrap();
+        let longest = lens.max().unwrap();
         assert!((shortest..=longest).contains(&found.len()), "{what}: {} bytes", found.len());
         for (at, byte) in found.iter().enumerate() {
             let old = self.durable.get(at).copied().unwrap_or(0);
@@ -58,7 +59,8 @@ impl Model {
 #[test]
 fn what_was_synced_survives_and_nothing_else_is_made_up() {
     let mut rng = seeded();
-    let (mut lost_names, mut lost_bytes) = (0, 0);
+    let mut lost_names = 0;
+    let mut lost_bytes = 0;
     for round in 0..150 {
         let dir = tempfile::tempdir().unwrap();
         let names: Vec<PathBuf> = (0..4).map(|n| dir.path().join(format!("f{n}"))).collect();
@@ -180,7 +182,8 @@ fn what_a_killed_process_had_not_synced_is_still_taken() {
 #[test]
 fn a_rename_that_was_not_synced_leaves_the_old_file_or_the_new_one() {
     let dir = tempfile::tempdir().unwrap();
-    let (path, new) = (dir.path().join("f"), dir.path().join("new"));
+    let path = dir.path().join("f");
+    let new = dir.path().join("new");
     let mut found = [0, 0];
     for seed in 0..40 {
         let disk = disk(dir.path());
@@ -249,8 +252,8 @@ fn a_full_disk_reads_syncs_and_removes() {
 fn faults_strike_their_kind_of_operation_and_path() {
     let dir = tempfile::tempdir().unwrap();
     let disk = disk(dir.path());
-    let (here, there) =
-        (write(&disk, &dir.path().join("here"), b"x"), write(&disk, &dir.path().join("there"), b"x"));
+    let here = write(&disk, &dir.path().join("here"), b"x");
+    let there = write(&disk, &dir.path().join("there"), b"x");
     let failing = |percent| Some(Failing { percent, path_contains: "/here".to_owned() });
     disk.set_faults(|faults| faults.read = failing(100));
     let mut byte = [0];
@@ -307,7 +310,8 @@ fn the_socket_answers_and_is_made_again() {
 #[test]
 fn a_directory_whose_removal_is_durable_leaves_nothing_in_the_journal() {
     let dir = tempfile::tempdir().unwrap();
-    let (disk, gone) = (disk(dir.path()), dir.path().join("gone"));
+    let disk = disk(dir.path());
+    let gone = dir.path().join("gone");
     disk.create_dir(&gone).unwrap();
     write(&disk, &gone.join("file"), b"never synced");
     disk.sync_dir(&gone).unwrap();
@@ -321,7 +325,8 @@ fn a_directory_whose_removal_is_durable_leaves_nothing_in_the_journal() {
 #[test]
 fn a_directory_is_renamed_with_its_files() {
     let root = tempfile::tempdir().unwrap();
-    let (disk, [from, to]) = (disk(root.path()), ["from", "to"].map(|name| root.path().join(name)));
+    let disk = disk(root.path());
+    let [from, to] = ["from", "to"].map(|name| root.path().join(name));
     disk.create_dir(&from).unwrap();
     write(&disk, &from.join("file"), b"content");
     disk.rename(&from, &to).unwrap();

@@ -108,7 +108,8 @@ impl Disk for SimDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (normal(from), normal(to));
+        let from = normal(from);
+        let to = normal(to);
         self.attempt(OpKind::Name, &to)?;
         let mut state = self.state();
         state.check_parent(&to)?;
@@ -142,7 +143,8 @@ impl Disk for SimDisk {
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (normal(from), normal(to));
+        let from = normal(from);
+        let to = normal(to);
         self.attempt(OpKind::Name, &to)?;
         let mut state = self.state();
         state.check_parent(&to)?;

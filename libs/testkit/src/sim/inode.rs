@@ -111,7 +111,8 @@ impl Content {
             let page = ((page * PAGE) as u64, ((page + 1) * PAGE).min(len).min(new) as u64);
             for (from, to, is_new) in found_sectors(page, kept, dice) {
                 if is_new {
-                    let (from, to) = (from as usize, to as usize);
+                    let from = from as usize;
+                    let to = to as usize;
                     found[from..to].copy_from_slice(&self.data[from..to]);
                 }
             }

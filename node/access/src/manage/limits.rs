@@ -33,7 +33,8 @@ pub(super) fn check(
     has_share: bool,
     features: Features,
 ) -> Result<(), Refusal> {
-    let (before, after) = (by_database(before), by_database(after));
+    let before = by_database(before);
+    let after = by_database(after);
     let limits = if features.has(Feature::TenantLifecycle) { LIMITS_WITH_TENANTS } else { LIMITS };
     for (kind, limit) in limits.into_iter().enumerate() {
         let share = LIMITS[kind] / SHARES;
@@ -113,7 +114,8 @@ mod tests {
     /// Adds roles to a database until one is refused, and returns how many were not.
     fn fill(users: &mut Users, database: &str, model: &RoleRecord, has_share: bool) -> usize {
         let mut add = || {
-            let (mut after, name) = (users.clone(), users.roles.0.len().to_string());
+            let mut after = users.clone();
+            let name = users.roles.0.len().to_string();
             after.roles.insert(RoleRecord { database: database.to_owned(), name, ..model.clone() });
             check(users, &after, has_share).ok().map(|()| *users = after)
         };
@@ -122,7 +124,8 @@ mod tests {
 
     #[test]
     fn each_database_has_its_share_and_all_of_them_leave_one() {
-        let (mut users, small) = (Users::default(), RoleRecord::default());
+        let mut users = Users::default();
+        let small = RoleRecord::default();
         let added = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| fill(&mut users, name, &small, true));
         assert_eq!(added, [80, 80, 80, 80, 80, 80, 80, 0]);
         assert_eq!(fill(&mut users, "a", &small, false), 80);
@@ -133,11 +136,12 @@ mod tests {
 
     #[test]
     fn restrictions_count_with_their_memory_in_roles_and_in_users() {
-        let (mut users, restrictions) = (Users::default(), vec![Restriction::default(); 30_000]);
+        let mut users = Users::default();
+        let restrictions = vec![Restriction::default(); 30_000];
         let large = RoleRecord { restrictions: restrictions.clone(), ..RoleRecord::default() };
         assert_eq!(fill(&mut users, "a", &large, true), 2);
-        let (mut after, user) =
-            (users.clone(), UserRecord { database: "a".to_owned(), restrictions, ..UserRecord::default() });
+        let mut after = users.clone();
+        let user = UserRecord { database: "a".to_owned(), restrictions, ..UserRecord::default() };
         after.by_name.insert(UserName::new("a", "ada"), user.into());
         assert!(check(&users, &after, true).is_err() && check(&users, &after, false).is_ok());
     }

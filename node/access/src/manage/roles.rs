@@ -51,7 +51,8 @@ impl RoleChange {
     }
 
     pub(super) fn apply(self, roles: &mut CustomRoles, name: &UserName) -> Result<(), Refusal> {
-        let (own, subject) = (grant_of(name), format!("{}@{}", name.name, name.database));
+        let own = grant_of(name);
+        let subject = format!("{}@{}", name.name, name.database);
         if Role::of(&own).is_some() {
             return Err(Refusal::argument(format!("{subject} is a built-in role and cannot be modified")));
         }
@@ -127,7 +128,8 @@ impl RoleFields {
 
 /// The sum of privileges: one for each resource, in their first order.
 pub fn add_privileges(privileges: Vec<Privilege>) -> Vec<Privilege> {
-    let (mut sum, mut places) = (Vec::<Privilege>::new(), BTreeMap::new());
+    let mut sum = Vec::<Privilege>::new();
+    let mut places = BTreeMap::new();
     for privilege in &privileges {
         let place = *places.entry(resource(privilege)).or_insert(sum.len());
         match sum.get_mut(place) {

@@ -60,8 +60,8 @@ pub fn custom_roles(access: &Access) -> Result<CustomRoles, ServiceError> {
 /// # Errors
 /// This member doesn't serve.
 pub fn dumped_users(access: &Access, who: &Identity) -> Result<Vec<Arc<UserRecord>>, ServiceError> {
-    let (users, has) =
-        (access.users()?, |right, database: &str| access.permits(who, right, Resource::database(database)));
+    let users = access.users()?;
+    let has = |right, database: &str| access.permits(who, right, Resource::database(database));
     let is_shown = |user: &&Arc<UserRecord>| {
         (has(Right::DumpUsers, "") && !user.roles.iter().any(owns_key))
             || (has(Right::ChangePassword, &user.database)

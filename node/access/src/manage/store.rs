@@ -78,7 +78,8 @@ impl Edit {
     /// How a change gives somebody control of the key. Only that of a single user can.
     fn owner_grant(&self, before: Option<&UserRecord>, after: &UserRecord) -> Option<String> {
         let owns = |user: &UserRecord| user.roles.iter().any(owns_key);
-        let (by, user) = (self.access.describe(&self.who), self.access.qualify(&after.name, &after.database));
+        let by = self.access.describe(&self.who);
+        let user = self.access.qualify(&after.name, &after.database);
         match (before.is_some_and(owns), owns(after)) {
             (false, true) => Some(format!("{by} made {user} a project owner")),
             (true, true) if sets_password(before, after) && !self.is_own => {
@@ -157,7 +158,9 @@ impl Record {
         deadline: &Deadline,
     ) -> Result<(), ServiceError> {
         let expect = before.revision(&self.key).map_or(Expect::Absent, Expect::Revision);
-        let (raft, (kind, id), limit) = (&serving.raft, self.key, deadline.left());
+        let raft = &serving.raft;
+        let (kind, id) = self.key;
+        let limit = deadline.left();
         let stored = match self.value {
             Some(value) => system_records::put(raft, kind.number(), &id, expect, value, limit).await,
             None => system_records::remove(raft, kind.number(), &id, expect, limit).await,

@@ -82,7 +82,8 @@ impl Challenges {
             Some(issued) => issued,
             None => {
                 pace(&mut turn).await;
-                let (kms, cluster) = (keys.access.kms(), &keys.member.identity().cluster_id);
+                let kms = keys.access.kms();
+                let cluster = &keys.member.identity().cluster_id;
                 let kms = kms.as_ref();
                 let create = |region, cmk| async move { Challenge::new(kms, &region, &cmk, cluster).await };
                 let challenge = in_some_region(keys, &settings, create).await?;
@@ -98,7 +99,8 @@ impl Challenges {
 
     /// Whether `answer` shows that the holder of `key` can use the customer key.
     pub(super) fn accept(&self, key: &PeerKeyRecord, answer: &[u8]) -> bool {
-        let (issued, claim) = (crate::lock(&self.issued), key.encode_to_vec());
+        let issued = crate::lock(&self.issued);
+        let claim = key.encode_to_vec();
         issued.iter().any(|issued| issued.at.elapsed() < 2 * LIFE && issued.challenge.accepts(&claim, answer))
     }
 
@@ -115,7 +117,9 @@ impl Challenges {
         // The peer's, since a new member's configuration may lack a role or a key that was set later.
         let settings = challenge.settings.clone().unwrap_or_default();
         let kms = keys.access.provider_for(&settings).map_err(Failure::refusal)?;
-        let (kms, cluster, claim) = (kms.as_ref(), &keys.member.identity().cluster_id, &own.encode_to_vec());
+        let kms = kms.as_ref();
+        let cluster = &keys.member.identity().cluster_id;
+        let claim = &own.encode_to_vec();
         let answer = |region, cmk| async move {
             Challenge::answer(kms, &region, &cmk, cluster, &challenge.ciphertext, claim).await
         };

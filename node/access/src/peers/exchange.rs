@@ -89,7 +89,8 @@ impl Access {
 
     /// Takes in what `peer` says. Returns whether this member accepts its key now.
     fn hear(&self, peer: u64, heard: &Introduction) -> Result<bool, Failure> {
-        let (member, trust) = (&self.member, self.member.trust());
+        let member = &self.member;
+        let trust = self.member.trust();
         let claim =
             trust.read(peer, heard).ok_or_else(|| Failure::refusal("the introduction is not signed"))?;
         let members: BTreeSet<u64> = member.peers().into_keys().collect();
@@ -106,8 +107,8 @@ impl Access {
 
     async fn reply(&self, peer: u64, heard: &Introduction, accepts: bool) -> Result<Introduction, Failure> {
         let trust = self.member.trust();
-        let (mut reply, own) =
-            (Introduction { accepts, ..self.introduction()? }, trust.own().unwrap_or_default());
+        let mut reply = Introduction { accepts, ..self.introduction()? };
+        let own = trust.own().unwrap_or_default();
         let mut failure = None;
         if let Some(challenge) = &heard.challenge {
             match self.challenges.answer(&self.keys, peer, challenge, &own).await {

@@ -39,11 +39,14 @@ pub async fn verify_peers(access: Arc<Access>) {
 }
 
 async fn follow(access: Arc<Access>) {
-    let (member, trust) = (&access.member, access.member.trust());
+    let member = &access.member;
+    let trust = access.member.trust();
     // The sender lives as long as the member.
     drop(member.watch().wait_for(|condition| condition.state == MemberState::Serving).await);
-    let (mut known, mut wraps) = (trust.watch(), access.keys.access.changes());
-    let (mut tasks, mut attended) = (JoinSet::new(), BTreeMap::<(u64, String), AbortHandle>::new());
+    let mut known = trust.watch();
+    let mut wraps = access.keys.access.changes();
+    let mut tasks = JoinSet::new();
+    let mut attended = BTreeMap::<(u64, String), AbortHandle>::new();
     let has_tls = access.settings.tls.is_some();
     wraps.mark_changed();
     loop {
@@ -109,7 +112,8 @@ async fn store(member: &Member, known: &KnownKeys) {
 async fn attend(access: Arc<Access>, (peer, address): (u64, String), mut known: watch::Receiver<KnownKeys>) {
     let mut warning = Warning { member: access.member.clone(), text: None };
     loop {
-        let (since, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let since = Instant::now();
+        let mut pause = FIRST_PAUSE;
         known.mark_unchanged();
         while let Err(failure) = access.meet(peer, &address).await {
             tracing::debug!(peer, reason = failure.reason, "can't exchange keys with a peer");

@@ -54,7 +54,9 @@ mod tests {
     #[test]
     fn chunks_have_the_average_size_whatever_the_size_of_entries() {
         for value in [10, 1000, 8000] {
-            let (value, mut chunk, mut chunks) = (vec![7; value], Chunk::default(), 0_u64);
+            let value = vec![7; value];
+            let mut chunk = Chunk::default();
+            let mut chunks = 0_u64;
             for key in 0..(32 << 20) / (value.len() as u64 + 8) {
                 if chunk.add(&key.to_be_bytes(), &value) {
                     assert_eq!(chunk.entries().last(), Some((&key.to_be_bytes()[..], &value[..])));

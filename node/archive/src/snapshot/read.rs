@@ -24,7 +24,8 @@ pub(super) struct Places {
 
 impl Places {
     pub(super) fn new(chain: &Chain, database: &ArchivedDatabase) -> Self {
-        let (lists, list) = (database.lists.clone().into_iter(), Default::default());
+        let lists = database.lists.clone().into_iter();
+        let list = Default::default();
         Self { chain: chain.clone(), database: database.id, lists, list }
     }
 
@@ -71,7 +72,8 @@ impl Packs<'_> {
         while self.ahead.has_room()
             && let Some(pack) = self.all.get(self.requested)
         {
-            let (chain, pack) = (self.chain.clone(), pack.clone());
+            let chain = self.chain.clone();
+            let pack = pack.clone();
             self.ahead.start(move || fetch(&chain, &pack))?;
             self.requested += 1;
         }
@@ -99,9 +101,11 @@ impl Chain {
         database: &ArchivedDatabase,
         mut take: impl FnMut(Chunk) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (in_use, ahead) = (HashMap::new(), InFlight::new(AHEAD));
+        let in_use = HashMap::new();
+        let ahead = InFlight::new(AHEAD);
         let mut packs = Packs { chain: self, all: &database.packs, in_use, ahead, requested: 0, received: 0 };
-        let (mut places, mut digest) = (Places::new(self, database), Context::new(&SHA256));
+        let mut places = Places::new(self, database);
+        let mut digest = Context::new(&SHA256);
         while let Some(place) = places.take()? {
             let pack = packs.get(place.pack as usize)?;
             let chunk = Chunk(pack.frame(&*self.reading_key(database.id, pack.key_id())?, place.frame)?);

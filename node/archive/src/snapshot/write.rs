@@ -107,8 +107,9 @@ impl SnapshotWriter {
         if !self.uploads.has_room() {
             self.uploads.wait()?;
         }
-        let (store, until_ms, size) =
-            (self.chain.place().store.clone(), self.needed_until_ms(), bytes.len() as u64);
+        let store = self.chain.place().store.clone();
+        let until_ms = self.needed_until_ms();
+        let size = bytes.len() as u64;
         self.stored_bytes += size;
         self.uploads.start(move || store.put(&name, bytes, Some(until_ms))).map(|()| size)
     }
@@ -181,7 +182,8 @@ impl DatabaseWriter<'_> {
 
     fn end_chunk(&mut self) -> Result<()> {
         let Some((first_key, _)) = self.chunk.entries().next() else { return Ok(()) };
-        let (first_key, hash) = (Bytes::copy_from_slice(first_key), self.chunk.hash());
+        let first_key = Bytes::copy_from_slice(first_key);
+        let hash = self.chunk.hash();
         let (pack, frame) = match self.find_before(&first_key, hash.as_ref())? {
             Some(place) => place,
             None => self.store_chunk()?,
@@ -240,7 +242,8 @@ impl DatabaseWriter<'_> {
         if std::mem::take(&mut self.list_bytes) == 0 {
             return Ok(());
         }
-        let (object, list) = (self.snapshot.new_object()?, std::mem::take(&mut self.list).encode_to_vec());
+        let object = self.snapshot.new_object()?;
+        let list = std::mem::take(&mut self.list).encode_to_vec();
         let name = object_name(self.snapshot.chain.place(), LISTS, &object);
         let bytes = ObjectWriter::single(&name, Kind::List, self.key_id, &self.key, &list)?;
         self.database.lists.push(ArchivedObject { size: self.snapshot.upload(name, bytes)?, ..object });

@@ -261,7 +261,8 @@ impl Store {
 
     #[expect(clippy::disallowed_methods, reason = "a store gives no sign when it works again")]
     fn retry<T>(&self, action: &'static str, name: &str, call: impl Fn() -> Result<T, Failure>) -> Result<T> {
-        let (mut tries, mut pause) = (1, self.first_pause);
+        let mut tries = 1;
+        let mut pause = self.first_pause;
         loop {
             if self.cancel.is_cancelled() {
                 return Err(ArchiveError::Cancelled);

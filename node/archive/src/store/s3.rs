@@ -100,7 +100,8 @@ impl S3 {
         if lock(&self.versions_refused).is_some_and(|at| at.elapsed() < REFUSED) {
             return Ok(None);
         }
-        let (mut originals, mut folders) = (Originals::default(), Vec::new());
+        let mut originals = Originals::default();
+        let mut folders = Vec::new();
         let after = (!after.is_empty()).then(|| (self.key(after), None));
         let mut query = VersionQuery { prefix: self.key(prefix), is_shallow, after };
         loop {
@@ -149,7 +150,8 @@ impl S3 {
     }
 
     fn list_current(&self, folder: &str) -> Result<Entries, Failure> {
-        let (mut listed, mut page) = (Vec::new(), None);
+        let mut listed = Vec::new();
+        let mut page = None;
         loop {
             let (entries, next) =
                 self.call(folder, |bucket, key| async move { bucket.list(&key, page).await })??;

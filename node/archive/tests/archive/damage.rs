@@ -53,7 +53,8 @@ fn a_cut_extended_or_exchanged_object_is_found() {
     let set = Set::with_backups(seeds::seed());
     for kind in KINDS {
         let names = set.names(kind);
-        let (name, original) = (&names[0], content(&set, &names[0]));
+        let name = &names[0];
+        let original = content(&set, &names[0]);
         for length in [0, 10, 62, original.len() / 2, original.len() - 1] {
             assert_named(&set, name, Some(original.slice(..length)));
         }

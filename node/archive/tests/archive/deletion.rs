@@ -9,7 +9,8 @@ use crate::set::Set;
 #[test]
 fn backups_go_in_any_order_with_interruptions() {
     seeds::each(6, |seed| {
-        let (mut set, mut left) = (Set::new(seed), Vec::new());
+        let mut set = Set::new(seed);
+        let mut left = Vec::new();
         for round in 0..5 {
             // Few writes, so that increments take whole databases over.
             set.write(if round == 0 { 30 } else { 1 }, 20);

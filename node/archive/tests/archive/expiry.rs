@@ -17,7 +17,8 @@ fn expire(set: &Set) -> Result<u64> {
 #[test]
 fn weeks_of_backups_with_interrupted_expiries() {
     seeds::each(4, |seed| {
-        let (mut set, mut taken) = (Set::new(seed), Vec::new());
+        let mut set = Set::new(seed);
+        let mut taken = Vec::new();
         for day in 0..30 {
             if day > 0 && set.rng.random_bool(0.3) {
                 set.new_chain(Some(&set.cmk()));
@@ -58,7 +59,8 @@ fn weeks_of_backups_with_interrupted_expiries() {
 
 #[test]
 fn the_newest_and_the_tested_backups_outlive_their_dates() {
-    let (mut set, mut taken) = (Set::new(seeds::seed()), Vec::new());
+    let mut set = Set::new(seeds::seed());
+    let mut taken = Vec::new();
     for number in 0..6 {
         set.new_chain(Some(&set.cmk()));
         set.write(3, 20);

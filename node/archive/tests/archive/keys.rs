@@ -30,7 +30,8 @@ fn a_replica_helps_in_an_outage_but_not_after_a_denial() {
 #[test]
 fn a_standby_key_helps_in_an_outage_or_alone_but_not_after_a_denial() {
     let mut set = Set::with_backups(seeds::seed());
-    let (cmk, standby) = (set.cmk(), set.kms.create(&Region::parse("eu-west-1").unwrap(), false).unwrap());
+    let cmk = set.cmk();
+    let standby = set.kms.create(&Region::parse("eu-west-1").unwrap(), false).unwrap();
     let place = set.chain.place().clone();
     place.put_head(place.with_standby(set.chain.head(), 2, &set.cmks, Some(&standby)).unwrap()).unwrap();
     set.kms.outage(cmk.region()).unwrap();

@@ -30,7 +30,9 @@ pub struct State {
 impl Memory {
     pub fn new(seed: u64) -> Self {
         let (objects, unreadable, delayed, unlisted) = Default::default();
-        let (capacity, calls_left, rng) = (usize::MAX, u64::MAX, ChaCha8Rng::seed_from_u64(seed));
+        let capacity = usize::MAX;
+        let calls_left = u64::MAX;
+        let rng = ChaCha8Rng::seed_from_u64(seed);
         Self(Mutex::new(State {
             objects,
             faults: 0.0,

@@ -8,7 +8,8 @@ use crate::set::{MARKER, Set};
 #[test]
 fn every_index_and_every_time_since_the_first_backup_is_restored() {
     let mut set = Set::with_backups(seeds::seed());
-    let (old, position) = (set.chain.clone(), set.position);
+    let old = set.chain.clone();
+    let position = set.position;
     set.new_chain(Some(&set.cmk()));
     set.back_up(0).unwrap();
     old.append(position, Vec::new(), set.now_ms).unwrap();

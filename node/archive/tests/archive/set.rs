@@ -60,14 +60,16 @@ impl Set {
             standbys: Vec::new(),
             accepts_plain: false,
         };
-        let (memory, now_ms) = (Arc::new(Memory::new(seed)), 20_000 * DAY_MS);
+        let memory = Arc::new(Memory::new(seed));
+        let now_ms = 20_000 * DAY_MS;
         let store = Store::new(memory.clone()).without_pauses();
         store.mark().unwrap();
         let place = ChainPlace { store, cluster: ClusterId::generate(), id: now_ms.unsigned_abs() };
         let chain = Chain::create(place, &cmks, Some(&cmk), 0, 0).unwrap();
-        let (rng, position) =
-            (ChaCha8Rng::seed_from_u64(seed), LogPosition { next: 1, ..LogPosition::default() });
-        let (log, previous) = (Vec::new(), None);
+        let rng = ChaCha8Rng::seed_from_u64(seed);
+        let position = LogPosition { next: 1, ..LogPosition::default() };
+        let log = Vec::new();
+        let previous = None;
         Self {
             memory,
             cmks,
@@ -116,7 +118,8 @@ impl Set {
     /// Writes to random keys of the databases 1 to 3.
     pub fn write(&mut self, count: usize, value_bytes: usize) {
         for _ in 0..count {
-            let (database, key) = (self.rng.random_range(1..4), self.rng.random_range(0..5000));
+            let database = self.rng.random_range(1..4);
+            let key = self.rng.random_range(0..5000);
             self.put(database, key, value_bytes);
         }
     }
@@ -125,7 +128,9 @@ impl Set {
         let mut entry = format!("{MARKER}{key:08}{MARKER}").into_bytes();
         entry.extend((0..value_bytes).map(|_| self.rng.random::<u8>()));
         self.now_ms += 10;
-        let (time_ms, fingerprint, entry) = (self.now_ms, self.rng.random(), entry.into());
+        let time_ms = self.now_ms;
+        let fingerprint = self.rng.random();
+        let entry = entry.into();
         self.log.push(ArchivedEntry {
             term: 1,
             database_id,
@@ -148,7 +153,9 @@ impl Set {
 
     pub fn back_up(&mut self, keep_ms: i64) -> Result<ManifestHead> {
         self.now_ms += 1;
-        let (data, log_index, time_ms) = (self.data_at(self.index()), self.index(), self.now_ms);
+        let data = self.data_at(self.index());
+        let log_index = self.index();
+        let time_ms = self.now_ms;
         let mut writer =
             SnapshotWriter::new(self.chain.clone(), time_ms.unsigned_abs(), self.previous.clone());
         for id in 1..4 {
@@ -161,7 +168,9 @@ impl Set {
                 database.finish()?;
             }
         }
-        let (whole_index, whole_ms, kept_until_ms) = (log_index, time_ms, time_ms + keep_ms);
+        let whole_index = log_index;
+        let whole_ms = time_ms;
+        let kept_until_ms = time_ms + keep_ms;
         let head =
             ManifestHead { log_index, time_ms, whole_index, whole_ms, kept_until_ms, ..Default::default() };
         Ok(self.previous.insert(writer.finish(head)?).head.clone())
@@ -180,7 +189,8 @@ impl Set {
         let catalog = self.catalog()?;
         let plan = catalog.plan(target)?;
         let chain = plan.chain.open(&self.cmks)?;
-        let (manifest, mut data) = (Manifest::read(&chain, plan.backup.id)?, Data::new());
+        let manifest = Manifest::read(&chain, plan.backup.id)?;
+        let mut data = Data::new();
         for database in manifest.databases.iter().filter(|database| wanted(database.id)) {
             chain.read_database(database, |chunk| {
                 let copy = Bytes::copy_from_slice;
@@ -188,7 +198,8 @@ impl Set {
                 Ok::<_, ArchiveError>(())
             })?;
         }
-        let (mut index, mut log) = (manifest.head.log_index, LogReader::new(&chain, plan.segments.clone()));
+        let mut index = manifest.head.log_index;
+        let mut log = LogReader::new(&chain, plan.segments.clone());
         while let Some(mut segment) = log.next_segment()? {
             while let Some(entry) = segment.described(index + 1) {
                 if index >= plan.to_index || entry.time_ms > plan.to_ms {

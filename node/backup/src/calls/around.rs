@@ -62,7 +62,8 @@ impl<'a> Search<'a> {
     where
         'a: 's,
     {
-        let (mut writes, mut drops) = (0, 0);
+        let mut writes = 0;
+        let mut drops = 0;
         for (listed, name) in segments.take(MAX_SEGMENTS) {
             let read = self.segment(listed, *name).and_then(|mut segment| {
                 let mut indexes: Vec<_> = (name.first..name.end).collect();
@@ -142,7 +143,8 @@ fn logged(segment: &mut Segment, log_index: u64) -> Result<Option<LoggedWrite>> 
     };
     // A transaction is listed under its first database.
     let database_id = entry.sections.first().map_or(entry.database_id, |section| section.database_id);
-    let (time_ms, kind) = (entry.time_ms, kind.to_owned());
+    let time_ms = entry.time_ms;
+    let kind = kind.to_owned();
     let write = LoggedWrite { log_index, time_ms, database_id, kind, ..LoggedWrite::default() };
     // The first two are entries of the admin database.
     Ok(Some(match catalog_change(segment, log_index)? {

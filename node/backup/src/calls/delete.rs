@@ -112,7 +112,8 @@ fn check_replaced(record: &BackupRecord, is_encrypted: bool) -> Result<()> {
 
 /// Blocks.
 fn plan(record: &BackupRecord, mut catalog: Catalog, target: Target) -> Result<Order> {
-    let (mut deletions, mut warnings) = (Vec::new(), Vec::new());
+    let mut deletions = Vec::new();
+    let mut warnings = Vec::new();
     let ranges = catalog.ranges();
     let mut selected = select(record, &catalog, target)?;
     if selected.len() > MAX_DELETIONS {
@@ -231,7 +232,8 @@ fn check_unlocked(
         }
     };
     if until_ms > now_ms() {
-        let (id, until) = (chain.id, time_text(until_ms));
+        let id = chain.id;
+        let until = time_text(until_ms);
         return Err(refuse(format!("chain {id} is locked in the store until {until}: retry after that")));
     }
     Ok(())

@@ -33,11 +33,13 @@ use crate::record::{self, edit, open_chains, require_store};
 pub async fn list_keys(backups: &Arc<Backups>, deadline: &Deadline) -> Result<ListBackupKeysResponse> {
     let serving = leading(backups)?;
     let turn = take_turn(backups, deadline).await?;
-    let (backups, record) = (backups.clone(), record::latest(&serving).await?);
+    let backups = backups.clone();
+    let record = record::latest(&serving).await?;
     let current = wanted_cmk(&backups, &serving)?.map(|cmk| cmk.to_string());
     let tenants = serving.engine.system().tenants()?;
     blocking(move || {
-        let (catalog, _turn) = (backups.catalog(&record)?, turn);
+        let catalog = backups.catalog(&record)?;
+        let _turn = turn;
         let infos = catalog.infos();
         let keys = backup_cmks(&record).into_iter().map(|(cmk_arn, kept_until_ms)| {
             let check = check_key(&backups, &record, &catalog, &cmk_arn);
@@ -85,7 +87,8 @@ fn outdated_wraps(
 
 /// Has KMS unwrap the key of every chain with backups under `cmk`; `None` if there is nothing to unwrap. Blocks.
 fn check_key(backups: &Backups, record: &BackupRecord, catalog: &Catalog, cmk: &str) -> Option<BackupCheck> {
-    let (cmks, mut check) = (backups.cmks_without_standby(record), None);
+    let cmks = backups.cmks_without_standby(record);
+    let mut check = None;
     let needed = needed(record).into_iter().filter(|(arn, _)| is_same_key(arn, cmk));
     for chain in needed.flat_map(|(_, chains)| chains) {
         let listed = catalog.chains.iter().find(|listed| listed.head.id == chain.id);
@@ -130,7 +133,8 @@ pub async fn rewrap(
     let of_tenants = timeout_at(deadline.at(), rewrap_tenants(backups, &serving, &from)).await;
     let warnings = of_tenants.map_err(|_| ServiceError::Deadline("the tenants' keys were rewrapped"))??;
     let _turn = take_turn(backups, deadline).await?;
-    let (shared, record) = (backups.clone(), record::latest(&serving).await?);
+    let shared = backups.clone();
+    let record = record::latest(&serving).await?;
     let under: Vec<_> =
         record.chains.iter().filter(|chain| is_same_key(&chain.cmk_arn, &from)).cloned().collect();
     let catalog = blocking(move || shared.catalog(&record)).await?;
@@ -169,7 +173,8 @@ async fn rewrap_chain(
     listed: ListedChain,
     to: KeyName,
 ) -> Result<Option<String>> {
-    let (id, arn) = (listed.head.id, to.to_string());
+    let id = listed.head.id;
+    let arn = to.to_string();
     let change = async |change: &(dyn Fn(&mut ChainRecord) + Sync)| {
         let changed = edit(serving, |record| {
             record.chains.iter_mut().filter(|chain| chain.id == id).for_each(change);
@@ -178,8 +183,8 @@ async fn rewrap_chain(
         changed.await.map(|(record, ())| record)
     };
     // An earlier rewrap may have got as far as the store.
-    let (stored, version) =
-        (listed.head.cmk().map(ToString::to_string).unwrap_or_default(), listed.head.version);
+    let stored = listed.head.cmk().map(ToString::to_string).unwrap_or_default();
+    let version = listed.head.version;
     let record = change(&|chain| {
         if chain.version < version && is_same_key(&chain.rewrap_cmk_arn, &stored) {
             (chain.cmk_arn, chain.version) = (stored.clone(), version);
@@ -241,9 +246,11 @@ pub async fn shred(
     if open_chains(&record).next().is_some() {
         backups.leading.ship_now(deadline).await?;
     }
-    let (backups, engine) = (backups.clone(), serving.engine.clone());
+    let backups = backups.clone();
+    let engine = serving.engine.clone();
     blocking(move || {
-        let (catalog, _turn) = (backups.catalog(&record)?, turn);
+        let catalog = backups.catalog(&record)?;
+        let _turn = turn;
         let chains = open_all(&backups, &record, &catalog)?;
         let mut ids = named(&chains, &name)?;
         ids.retain(|id| {

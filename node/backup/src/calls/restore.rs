@@ -155,7 +155,9 @@ impl Restore {
             shipped.map(drop).or_else(|error| if target == Target::Latest { Err(error) } else { Ok(()) })?;
         }
         let (send, mut pieces) = mpsc::channel(2);
-        let (backups, serving, request) = (self.backups.clone(), self.serving.clone(), self.request.clone());
+        let backups = self.backups.clone();
+        let serving = self.serving.clone();
+        let request = self.request.clone();
         let reader = tokio::spawn(in_background(move || read(&backups, &serving, &record, &request, &send)));
         while let Some(piece) = pieces.recv().await {
             self.staging.add(piece).await?;

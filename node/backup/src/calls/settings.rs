@@ -158,10 +158,12 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
 
 /// Has every member read what this one has written to the store, and write to it. Returns warnings.
 async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: bool) -> Result<Vec<String>> {
-    let (member, store) = (&backups.member, backups.new_store(location)?);
+    let member = &backups.member;
+    let store = backups.new_store(location)?;
     let probe = format!("{:016x}", rand::random::<u64>());
     let folder = format!("{}/probes/", member.identity().cluster_id);
-    let (marked, name) = (store.clone(), format!("{folder}{probe}"));
+    let marked = store.clone();
+    let name = format!("{folder}{probe}");
     blocking(move || Ok(marked.mark().and_then(|()| marked.put(&name, Bytes::from_static(b"\n"), None))?))
         .await?;
     let request = TryStoreRequest { store: Some(location.clone()), probe };
@@ -170,7 +172,8 @@ async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: 
         let request = request.clone();
         async move { (id, peers::try_store(backups, id, request).await) }
     }));
-    let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut warnings = Vec::new();
     for (id, answer) in answers.await {
         match answer {
             Ok(answer) if !answer.problem.is_empty() => {

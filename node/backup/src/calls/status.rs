@@ -49,7 +49,8 @@ pub(super) fn require_running(record: &BackupRecord) -> Result<()> {
 }
 
 pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRecord) -> Result<BackupStatus> {
-    let (leading, policy) = (&backups.leading, policy(&record));
+    let leading = &backups.leading;
+    let policy = policy(&record);
     let shipped = *leading.shipped.borrow();
     let mut problems: Vec<_> = lock(&leading.problems).values().map(|(_, text)| text.clone()).collect();
     problems.extend(Some(record.damage.clone()).filter(|damage| !damage.is_empty()));
@@ -109,16 +110,19 @@ pub async fn list(
     request: ListBackupsRequest,
     deadline: &Deadline,
 ) -> Result<ListBackupsResponse> {
-    let (serving, mut warnings) = (leading(backups)?, Vec::new());
+    let serving = leading(backups)?;
+    let mut warnings = Vec::new();
     if request.around_ms != 0 && open_chains(&record::latest(&serving).await?).next().is_some() {
         let shipped = backups.leading.ship_now(&deadline.within(SHIPMENT)).await;
         warnings.extend(shipped.err().map(|error| format!("the latest writes may be missing: {error}")));
     }
     try_new_keys(backups, &serving, &deadline.within(FIRST_TRY)).await?;
     let turn = take_turn(backups, deadline).await?;
-    let (backups, record) = (backups.clone(), record::latest(&serving).await?);
+    let backups = backups.clone();
+    let record = record::latest(&serving).await?;
     blocking(move || {
-        let (mut catalog, _turn) = (backups.catalog(&record)?, turn);
+        let mut catalog = backups.catalog(&record)?;
+        let _turn = turn;
         let (around, unlisted) = match request.around_ms {
             0 => Default::default(),
             time_ms => around(&catalog, &backups.cmks(&record), &serving.engine, time_ms),

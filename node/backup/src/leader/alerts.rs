@@ -28,7 +28,8 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
     });
     alerts.set_of_set(AlertKind::BackupDelayed, delayed);
 
-    let (from, until_ms) = (time_text(record.gap_from_ms), record.gap_until_ms);
+    let from = time_text(record.gap_from_ms);
+    let until_ms = record.gap_until_ms;
     let gap = match until_ms {
         _ if record.gap_from_ms == 0 => None,
         0 => Some(format!(

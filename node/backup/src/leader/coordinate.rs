@@ -111,7 +111,8 @@ impl Coordinator<'_> {
     }
 
     async fn ask_members(&self) -> BTreeMap<u64, ReportBackupResponse> {
-        let (member, shipped) = (&self.backups.member, self.backups.leading.shipped.borrow().index);
+        let member = &self.backups.member;
+        let shipped = self.backups.leading.shipped.borrow().index;
         let ids = member.peers().into_keys().chain([member.identity().member_id.0]);
         let asked = ids.map(|id| async move { Some((id, peers::report(self.backups, id, shipped).await?)) });
         join_all(asked).await.into_iter().flatten().collect()
@@ -132,7 +133,8 @@ impl Coordinator<'_> {
         cmk: Option<KeyName>,
         arn: &str,
     ) -> Result<()> {
-        let (now_ms, backups) = (now_ms(), self.backups.clone());
+        let now_ms = now_ms();
+        let backups = self.backups.clone();
         let can_go_on = !job.on_demand && job.full && schedule::current(&record, arn).is_some();
         let store = record.stores.last().map_or(0, |store| store.id);
         let mut chain = ChainRecord {
@@ -218,7 +220,8 @@ impl Coordinator<'_> {
         let silent =
             (self.heard.elapsed() > SILENCE).then(|| Outcome::Failed("it doesn't answer".to_owned()));
         let Some(outcome) = report.map_or(silent, |report| report.outcome.clone()) else { return Ok(()) };
-        let (now_ms, applied) = (now_ms(), self.serving.engine.databases().applied_index());
+        let now_ms = now_ms();
+        let applied = self.serving.engine.databases().applied_index();
         let ends_test = job.test && (!matches!(outcome, Outcome::Failed(_)) || job.attempt >= TEST_ATTEMPTS);
         let change = |record: &mut BackupRecord| match &outcome {
             Outcome::Stored(backup) => schedule::stored(record, backup, *applied.borrow() + 1),

@@ -69,7 +69,9 @@ async fn step(
     let has_ended = deletion.ended_ms != 0;
     let mut refusal = None;
     if has_store && (!has_ended || (deletion.whole && deletion.refusal.is_empty())) {
-        let (backups, record, deletion) = (backups.clone(), record.clone(), deletion.clone());
+        let backups = backups.clone();
+        let record = record.clone();
+        let deletion = deletion.clone();
         match blocking(move || carry_out(&backups, &record, deletion)).await {
             // An outage of the store has its own alert.
             Err(_) if has_ended => return Ok(()),

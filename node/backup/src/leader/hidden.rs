@@ -34,12 +34,15 @@ pub(crate) struct Hidden {
 }
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
-    let (leading, mut completed, mut from_index) = (&backups.leading, None::<Instant>, None);
+    let leading = &backups.leading;
+    let mut completed = None::<Instant>;
+    let mut from_index = None;
     loop {
         let record = record::read(&serving.engine).unwrap_or_default();
-        let (shared, last_segment) = (backups.clone(), leading.shipped.borrow().last_segment);
-        let (is_due, from) =
-            (completed.is_none_or(|at| at.elapsed() > COMPLETE), from_index.unwrap_or(last_segment));
+        let shared = backups.clone();
+        let last_segment = leading.shipped.borrow().last_segment;
+        let is_due = completed.is_none_or(|at| at.elapsed() > COMPLETE);
+        let from = from_index.unwrap_or(last_segment);
         let look = move || match is_due || has_changed(&shared, &record, from)? {
             true => look(&shared, &record).map(Some),
             false => Ok(None),
@@ -80,7 +83,9 @@ fn has_changed(backups: &Backups, record: &BackupRecord, from_index: u64) -> Res
 }
 
 fn look(backups: &Backups, record: &BackupRecord) -> Result<Hidden> {
-    let (warnings, mut names, mut example) = (warnings(backups, record), Vec::new(), None);
+    let warnings = warnings(backups, record);
+    let mut names = Vec::new();
+    let mut example = None;
     for store in record.stores.iter().rev() {
         for chain in record.chains.iter().rev().filter(|chain| chain.store == store.id) {
             match backups.place(record, chain)?.hidden() {

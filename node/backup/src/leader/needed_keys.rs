@@ -53,7 +53,8 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
     let mut tries = Tries::default();
     loop {
         if let Ok(record) = record::read(&serving.engine) {
-            let (shared, read) = (backups.clone(), record.clone());
+            let shared = backups.clone();
+            let read = record.clone();
             tries = blocking(move || Ok(tries.try_all(&shared, &read))).await.unwrap_or_default();
             let checks = tries.keys.iter().map(|(cmk, tried)| (cmk.clone(), tried.check.clone()));
             *lock(&backups.leading.key_checks) = checks.collect();
@@ -121,14 +122,17 @@ impl Tries {
     }
 
     fn open(&mut self, backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Result<()> {
-        let (place, which) = (backups.place(record, chain)?, (chain.id, chain.version));
+        let place = backups.place(record, chain)?;
+        let which = (chain.id, chain.version);
         let head = self.heads.get(&which).cloned().map_or_else(|| place.head(chain.version), Ok)?;
         self.heads.insert(which, head.clone());
         Ok(Chain::open(place, head, &backups.cmks_without_standby(record)).map(drop)?)
     }
 
     fn raise(&self, backups: &Backups, record: &BackupRecord) {
-        let (access, alerts, needed) = (&backups.keys.access, &backups.keys.alerts, needed(record));
+        let access = &backups.keys.access;
+        let alerts = &backups.keys.alerts;
+        let needed = needed(record);
         let mut failing = Vec::new();
         for (cmk, tried) in self.keys.iter().filter(|(_, tried)| tried.refusals > 0) {
             failing.push(cmk.as_str());
@@ -138,7 +142,8 @@ impl Tries {
                 continue;
             }
             let until = needed.get(cmk.as_str()).into_iter().flatten().map(|chain| chain.kept_until_ms).max();
-            let (until, why) = (time_text(until.unwrap_or(0)), &tried.why);
+            let until = time_text(until.unwrap_or(0));
+            let why = &tried.why;
             let text = format!("backups that are kept until {until} can't be opened with {cmk}: {why}");
             alerts.raise_of_set(AlertKind::BackupKeyUnusable, cmk, text);
         }

@@ -62,7 +62,8 @@ pub(crate) fn advance(record: &mut BackupRecord, Moment { now_ms, cmk }: Moment<
     } else if !policy.paused && (lacks_backup || now_ms >= next_backup_ms(record)) {
         let full = is_weekly_due(record, now_ms);
         record.scheduled_ms = now_ms;
-        let (id, kept_until_ms) = (next_id(record, now_ms), now_ms + policy.keep_ms);
+        let id = next_id(record, now_ms);
+        let kept_until_ms = now_ms + policy.keep_ms;
         record.job = Some(JobRecord { id, full, kept_until_ms, ..JobRecord::default() });
     } else if !policy.paused && now_ms >= record.next_test_ms {
         record.job = Some(JobRecord { id: next_id(record, now_ms), test: true, ..JobRecord::default() });
@@ -89,7 +90,8 @@ fn is_weekly_due(record: &BackupRecord, now_ms: i64) -> bool {
 /// Makes a scheduled job that starts a chain the backup of its week and month, if they have none. Returns until when the
 /// chain's first backup is needed, and until when the rest of it can be.
 pub(super) fn date_chain(record: &mut BackupRecord, now_ms: i64) -> (i64, i64) {
-    let (policy, mut keep_ms) = (policy(record), 0);
+    let policy = policy(record);
+    let mut keep_ms = 0;
     let is_scheduled = record.job.as_ref().is_some_and(|job| !job.on_demand);
     if is_scheduled && is_weekly_due(record, now_ms) {
         (record.weekly_ms, keep_ms) = (now_ms, policy.weekly_ms);
@@ -251,7 +253,8 @@ mod tests {
 
     #[test]
     fn each_change_of_the_lock_starts_a_chain_even_if_it_is_undone() {
-        let (mut record, mut now_ms) = (set_up(), NEW_YEAR_MS);
+        let mut record = set_up();
+        let mut now_ms = NEW_YEAR_MS;
         run(&mut record, now_ms, KEY);
         use ObjectLock::{Compliance, Governance};
         for locks in [&[Governance][..], &[Compliance], &[ObjectLock::None, Compliance]] {

@@ -68,7 +68,8 @@ struct Shipper<'a> {
 }
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
-    let (shipper, mut cursors) = (Shipper { backups, serving }, HashMap::new());
+    let shipper = Shipper { backups, serving };
+    let mut cursors = HashMap::new();
     let mut changes = serving.engine.system().changes();
     let mut wishes = backups.leading.wanted.subscribe();
     // Until the store has answered, a new leader knows only of the newest backup.
@@ -128,7 +129,8 @@ impl Shipper<'_> {
         open: &OpenChain,
         cursor: &mut Cursor,
     ) -> Result<()> {
-        let (backups, shared) = (self.backups.clone(), record.clone());
+        let backups = self.backups.clone();
+        let shared = record.clone();
         let chain = match blocking(move || backups.chain(&shared, id)).await {
             // Its key was replaced and is gone: it must not hold the log for the newer chain.
             Err(BackupError::Archive(ArchiveError::Kms { .. })) if open.log_through != 0 => {
@@ -148,7 +150,8 @@ impl Shipper<'_> {
         let began = Instant::now();
         let time_ms = now_ms();
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
-        let (end, engine) = (self.applied() + 1, self.serving.engine.clone());
+        let end = self.applied() + 1;
+        let engine = self.serving.engine.clone();
         let entries =
             match blocking(move || Ok(engine.log_archive().entries(position.next, SEGMENT_BYTES)?)).await? {
                 Some(entries) => Some(entries),
@@ -198,7 +201,8 @@ impl Shipper<'_> {
         };
         // After the listing: a later leader's segments are not foreign.
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
-        let (end, engine) = (last.end(), self.serving.engine.clone());
+        let end = last.end();
+        let engine = self.serving.engine.clone();
         let own = blocking(move || Ok(engine.log_archive().entries(end.next - 1, 0)?)).await?;
         let is_foreign = end.next > self.applied() + 1
             || own.iter().flatten().next().zip(last.described(end.next - 1)).is_some_and(|(own, stored)| {
@@ -242,7 +246,8 @@ impl Shipper<'_> {
 
     /// `complete_ms`: the last time at which everything is known to have been in the store.
     fn publish(&self, record: &BackupRecord, cursors: &HashMap<u64, Cursor>, complete_ms: &mut i64) {
-        let (leading, alerts) = (&self.backups.leading, &self.backups.keys.alerts);
+        let leading = &self.backups.leading;
+        let alerts = &self.backups.keys.alerts;
         let positions = || cursors.values().map(|cursor| cursor.position.unwrap_or_default());
         let shipped = Shipped {
             index: positions().map(|position| position.next.saturating_sub(1)).min().unwrap_or(0),

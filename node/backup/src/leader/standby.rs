@@ -34,7 +34,8 @@ struct Keeper<'a> {
 type Turn = Arc<OwnedMutexGuard<()>>;
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
-    let (mut records, mut settings) = (serving.engine.system().changes(), backups.keys.access.changes());
+    let mut records = serving.engine.system().changes();
+    let mut settings = backups.keys.access.changes();
     let mut keeper = Keeper { backups, serving, unlisted: BTreeSet::new() };
     let pause = backups.limits.ship_interval * PERIOD;
     loop {
@@ -100,8 +101,10 @@ fn enter(record: &mut BackupRecord, chain: u64, key: Option<&KeyName>, is_pendin
 impl Keeper<'_> {
     async fn step(&mut self) -> Result<()> {
         let access = &self.backups.keys.access;
-        let (has_settings, wanted) = (access.settings().version > 0, access.standby());
-        let (known, wanted) = (record::read(&self.serving.engine)?, wanted.as_ref());
+        let has_settings = access.settings().version > 0;
+        let wanted = access.standby();
+        let known = record::read(&self.serving.engine)?;
+        let wanted = wanted.as_ref();
         let is_due =
             |chain: &ChainRecord| !self.unlisted.contains(&chain.id) && next(&known, chain, wanted).is_some();
         if !has_settings || access.denial_pending() || !known.chains.iter().any(is_due) {
@@ -116,7 +119,8 @@ impl Keeper<'_> {
             Ok(())
         };
         let record = Arc::new(edit(self.serving, end_former).await?.0);
-        let (backups, read) = (self.backups.clone(), record.clone());
+        let backups = self.backups.clone();
+        let read = record.clone();
         let catalog = blocking(move || backups.catalog(&read)).await?;
         let mut result = Ok(());
         for chain in record.chains.iter().rev() {
@@ -146,10 +150,14 @@ impl Keeper<'_> {
         key: Option<&KeyName>,
         turn: &Turn,
     ) -> Result<()> {
-        let (id, known, older) = (chain.id, chain.version, listed.versions.clone());
+        let id = chain.id;
+        let known = chain.version;
+        let older = listed.versions.clone();
         // Past what an earlier attempt, or anybody else, has left.
         let version = older.iter().copied().fold(known, u32::max).saturating_add(1);
-        let (place, cmks, standby) = (listed.place.clone(), self.backups.cmks(record), key.cloned());
+        let place = listed.place.clone();
+        let cmks = self.backups.cmks(record);
+        let standby = key.cloned();
         let head = blocking(move || {
             Ok(place.with_standby(&place.head(known)?, version, &cmks, standby.as_ref())?)
         });
@@ -157,7 +165,8 @@ impl Keeper<'_> {
         if key.is_some() {
             self.edit(|record| enter(record, id, key, true)).await?;
         }
-        let (place, held) = (listed.place.clone(), turn.clone());
+        let place = listed.place.clone();
+        let held = turn.clone();
         blocking(move || Ok((place.put_head(head)?, held))).await?;
         self.edit(|record| {
             record.chains.iter_mut().filter(|chain| chain.id == id).for_each(|chain| chain.version = version);
@@ -168,7 +177,8 @@ impl Keeper<'_> {
             Some(key) => format!("wrapped the key of chain {id} with the standby key {key}"),
             None => format!("removed the standby key from chain {id}"),
         });
-        let (place, held) = (listed.place.clone(), turn.clone());
+        let place = listed.place.clone();
+        let held = turn.clone();
         let delete = move || {
             // A locked head stays.
             older.iter().for_each(|old| drop(place.store.delete(&place.head_name(*old))));

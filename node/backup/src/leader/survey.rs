@@ -56,7 +56,8 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
 
 async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
     let turn = backups.leading.turn.clone().lock_owned().await;
-    let (record, shared) = (record::latest(serving).await?, backups.clone());
+    let record = record::latest(serving).await?;
+    let shared = backups.clone();
     // The turn stays with the thread, which outlives this future if the term ends.
     let (findings, _turn) = blocking(move || Ok((look(&shared, &record)?, turn))).await?;
     let Findings { gone, lost, rewrapped_keys, problems } = findings;
@@ -78,7 +79,8 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
 }
 
 fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
-    let (mut catalog, policy) = (backups.catalog(record)?, policy(record));
+    let mut catalog = backups.catalog(record)?;
+    let policy = policy(record);
     let mut findings = Findings::default();
     let unlisted =
         record.newest.as_ref().filter(|newest| catalog.backups().all(|(_, backup)| backup.id != newest.id));

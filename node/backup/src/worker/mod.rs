@@ -38,7 +38,8 @@ fn hold(record: &BackupRecord, shipped_index: u64, limits: &BackupLimits) -> Opt
 /// Holds the log, and runs the job that the record gives to this member.
 pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
     let own = backups.member.identity().member_id.0;
-    let (mut changes, mut shipped) = (serving.engine.system().changes(), backups.shipped_index.subscribe());
+    let mut changes = serving.engine.system().changes();
+    let mut shipped = backups.shipped_index.subscribe();
     let mut running: Option<((u64, u32), DropGuard)> = None;
     loop {
         changes.mark_unchanged();
@@ -63,7 +64,8 @@ fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, j
     let cancel = backups.member.draining().child_token();
     *lock(&backups.report) = ReportBackupResponse { job: job.id, attempt: job.attempt, ..Default::default() };
     let pace = Pace::new(backups.clone(), serving.clone(), cancel.clone());
-    let (backups, stopped) = (backups.clone(), cancel.clone());
+    let backups = backups.clone();
+    let stopped = cancel.clone();
     tokio::spawn(async move {
         tracing::info!(id = job.id, test = job.test, full = job.full, "working on a backup");
         let mut untested_databases = 0;

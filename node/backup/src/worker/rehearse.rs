@@ -36,7 +36,8 @@ pub(super) struct PassedTest {
 }
 
 pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<PassedTest> {
-    let (hashing, cancel) = (Cancel::default(), pace.cancel.clone());
+    let hashing = Cancel::default();
+    let cancel = pace.cancel.clone();
     let stop = hashing.clone();
     let work = in_background(move || {
         let mut tested = None;
@@ -65,7 +66,9 @@ pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<Pas
 fn groups(databases: Vec<DatabaseSummary>, room: u64) -> Vec<Vec<DatabaseId>> {
     let total: u64 = databases.iter().map(|database| database.size_on_disk).sum();
     let limit = (total / MAX_GROUPS).min(room / 4).max(GROUP_BYTES);
-    let (mut groups, mut group, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut groups = Vec::new();
+    let mut group = Vec::new();
+    let mut bytes = 0;
     for database in databases {
         bytes += database.size_on_disk;
         if bytes > limit && !group.is_empty() {
@@ -149,7 +152,8 @@ fn note_locked(live: &Engine, id: DatabaseId, locked: &mut BTreeSet<DatabaseId>)
 
 /// The catalog, once it lists the newest backup and its log up to `index`.
 fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Catalog> {
-    let (backups, newest) = (&pace.backups, record.newest.as_ref().map_or(0, |backup| backup.id));
+    let backups = &pace.backups;
+    let newest = record.newest.as_ref().map_or(0, |backup| backup.id);
     let deadline = Instant::now() + SHIPPING + backups.limits.ship_interval;
     while *backups.shipped_index.borrow() < index {
         if Instant::now() > deadline {

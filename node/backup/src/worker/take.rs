@@ -31,7 +31,8 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
     {
         return Err(ArchiveError::Refused("its copy of a tenant's database is damaged".to_owned()).into());
     }
-    let (last, time_ms) = (view.meta().last_log_id.ok_or(ArchiveError::Cancelled)?, now_ms());
+    let last = view.meta().last_log_id.ok_or(ArchiveError::Cancelled)?;
+    let time_ms = now_ms();
     let head = ManifestHead {
         term: *last.leader_id,
         log_index: last.index,

@@ -45,7 +45,8 @@ impl Batches {
         if documents == 0 {
             return Ok(Vec::new());
         }
-        let (before, reported) = (coffer_memory::held(), self.held_bytes());
+        let before = coffer_memory::held();
+        let reported = self.held_bytes();
         let mut batch: Vec<Bytes> = self.ahead.take().into_iter().collect();
         let mut bytes = batch.iter().map(Bytes::len).sum::<usize>();
         while batch.len() < documents && bytes < MAX_BATCH_BYTES && !self.rows.is_done() {

@@ -81,7 +81,8 @@ impl From<Vec<Bytes>> for Listed {
 
 impl Rows for Listed {
     fn next_batch(&mut self, documents: usize, bytes: usize) -> Result<Vec<Bytes>, ServiceError> {
-        let (mut batch, mut taken) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut taken = 0;
         while batch.len() < documents
             && taken < bytes
             && let Some(document) = self.0.pop_front()

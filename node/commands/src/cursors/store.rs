@@ -87,7 +87,8 @@ impl Cursors {
     /// # Errors
     /// All cursors are being read just now, or the member stops; it is a tail with more memory than all may have.
     pub fn keep(&self, cursor: Opened, reader: impl Into<Reader>) -> Result<i64, ServiceError> {
-        let (id, reader) = (new_id()?, reader.into());
+        let id = new_id()?;
+        let reader = reader.into();
         if matches!(reader, Reader::Tail(_)) && reader.memory_bytes() > self.limits.max_bytes {
             let message = format!(
                 "the query would keep more than {} MiB of memory while its cursor waits: use fewer or smaller values, \
@@ -96,7 +97,8 @@ impl Cursors {
             );
             return Err(DocumentError::new(ErrorCode::ExceededMemoryLimit, message).into());
         }
-        let (namespace, cancel) = (cursor.namespace.clone(), cursor.given_up.flag());
+        let namespace = cursor.namespace.clone();
+        let cancel = cursor.given_up.flag();
         let kind = Kind::Command { namespace, cancel, ended: CancellationToken::new(), idle: None };
         self.change(|open| {
             open.insert(id, cursor.client, kind, &self.limits)?;
@@ -110,7 +112,8 @@ impl Cursors {
     /// # Errors
     /// As [`Cursors::keep`].
     pub fn enter(self: &Arc<Self>, client: Client) -> Result<StreamPlace, ServiceError> {
-        let (id, ended) = (new_id()?, CancellationToken::new());
+        let id = new_id()?;
+        let ended = CancellationToken::new();
         self.change(|open| open.insert(id, client, Kind::Stream(ended.clone()), &self.limits))?;
         Ok(StreamPlace::new(self.clone(), id, ended))
     }

@@ -30,7 +30,8 @@ pub(super) async fn replay(call: &Call, on: Resource<'_>, id: Bson, edit: Edit) 
         _ => {}
     }
     let after = edit.apply(before.clone())?;
-    let (mut removals, mut additions) = (vec![(series.kept(), key)], Vec::new());
+    let mut removals = vec![(series.kept(), key)];
+    let mut additions = Vec::new();
     for (measurement, surplus) in difference(&series, before.as_ref(), after.as_ref())? {
         for _ in surplus..0 {
             removals.push((series.name.clone(), filter_of(decode_stored(&measurement)?)));

@@ -123,7 +123,8 @@ impl Series {
             kept.errors.binary_search_by_key(place, |(refused, _)| *refused).is_err()
         };
         let new: Vec<_> = buckets.iter().enumerate().filter(is_new).take(kept.inserted as usize).collect();
-        let (mut waiting, mut bytes) = (Vec::new(), 0);
+        let mut waiting = Vec::new();
+        let mut bytes = 0;
         for (_, bucket) in new {
             waiting.extend(unpack(bucket)?.into_iter().inspect(|measurement| bytes += measurement.len()));
             if bytes >= BATCH_BYTES {
@@ -225,7 +226,8 @@ pub(super) async fn run(
             Err(Refusal::namespace_not_found("only a time series has buckets: create it first").into())
         }
         ("insert", Some(series)) => {
-            let (buckets, ordered) = (arguments.batch("documents")?, call.ordered(&mut arguments)?);
+            let buckets = arguments.batch("documents")?;
+            let ordered = call.ordered(&mut arguments)?;
             let kept = call
                 .write(call.command_bytes + BATCH_BYTES, |write| series.restore(write, buckets, ordered))
                 .await?;

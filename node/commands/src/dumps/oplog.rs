@@ -75,7 +75,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     for entry in arguments.documents("applyOps")?.unwrap_or_default() {
         read(decode_stored(&entry)?, &mut entries)?;
     }
-    let (bypass, applied) = (arguments.flag("bypassDocumentValidation")?, entries.len());
+    let bypass = arguments.flag("bypassDocumentValidation")?;
+    let applied = entries.len();
     for Entry { namespace, action } in entries {
         let replay = Replay { call, on: Resource::of_namespace(&namespace), bypass };
         match action {
@@ -131,7 +132,8 @@ fn read(mut entry: Document, entries: &mut Vec<Entry>) -> Result<(), DocumentErr
 /// The command that a client would send; `None` if nothing is to be done.
 fn to_command(logged: Document) -> Result<Option<Document>, DocumentError> {
     let mut fields = logged.into_iter().filter(|(name, _)| !INTERNAL.contains(&name.as_str()));
-    let ((name, subject), mut rest): (_, Document) = (fields.next().unwrap_or_default(), fields.collect());
+    let (name, subject) = fields.next().unwrap_or_default();
+    let mut rest: Document = fields.collect();
     let collection = subject.as_str().unwrap_or_default();
     let series = collection.strip_prefix(BUCKETS);
     let mut command = match name.as_str() {
@@ -276,8 +278,8 @@ impl Replay<'_> {
         if before.is_none() && !matches!(edit, Edit::Insert(_) | Edit::Delete) {
             return Ok(());
         }
-        let (after, replaced) =
-            (edit.apply(before)?.as_ref().map(encode).transpose()?, Replaced::One(name.to_owned()));
+        let after = edit.apply(before)?.as_ref().map(encode).transpose()?;
+        let replaced = Replaced::One(name.to_owned());
         let mut restored = Restored { database: database.to_owned(), ..Restored::default() };
         if self.on.collection == ADMIN_USERS {
             (restored.users, restored.replaced_users) =

@@ -23,8 +23,8 @@ const MAX_BYTES: usize = 16 << 20;
 const MAX_DATABASE_BYTES: usize = MAX_BYTES / 8;
 /// `getParameter`. The tools ask before they change anything, so who can't restore users learns it in time.
 pub(super) fn announce(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (roles, sees_parameters) =
-        (call.context.access.roles(&call.caller.identity), call.may(Right::GetParameter, Resource::SET));
+    let roles = call.context.access.roles(&call.caller.identity);
+    let sees_parameters = call.may(Right::GetParameter, Resource::SET);
     if !sees_parameters
         && !roles.iter().any(|role| call.may(Right::ViewUser, Resource::database(&role.database)))
     {
@@ -86,7 +86,8 @@ pub(super) async fn run(
 
 /// `_mergeAuthzCollections`.
 pub async fn merge(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (database, drops) = (arguments.text("db")?, arguments.flag("drop")?);
+    let database = arguments.text("db")?;
+    let drops = arguments.flag("drop")?;
     let database = arguments.required("db", database)?.to_owned();
     call.require(Right::CreateUser, Resource::database(&database)).await?;
     let mut take = |field: &str, collection: &str| match arguments.text(field)? {
@@ -96,8 +97,8 @@ pub async fn merge(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
         }
         Some(_) => Err(Refusal::argument(format!("'{field}' must be admin.{collection}"))),
     };
-    let ((users, replaced_users), (roles, replaced_roles)) =
-        (take("tempUsersCollection", STAGED_USERS)?, take("tempRolesCollection", STAGED_ROLES)?);
+    let (users, replaced_users) = take("tempUsersCollection", STAGED_USERS)?;
+    let (roles, replaced_roles) = take("tempRolesCollection", STAGED_ROLES)?;
     let users = users.iter().map(read_user).collect::<Result<_, _>>()?;
     let roles = roles.iter().map(read_role).collect::<Result<_, _>>()?;
     call.change_users(Change::Restore(Restored { database, users, roles, replaced_users, replaced_roles }))

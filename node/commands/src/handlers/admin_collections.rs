@@ -10,7 +10,8 @@ use crate::user_documents::{dump_role, dump_user};
 
 /// Whether listings show the database. Only MongoDB's tools look there.
 pub fn is_listed(call: &Call) -> Result<bool, ServiceError> {
-    let (access, on) = (&call.context.access, Resource::database("admin"));
+    let access = &call.context.access;
+    let on = Resource::database("admin");
     Ok(call.caller.driver.is_some()
         && call.may(Right::Find, on)
         && call.may(Right::ViewUser, on)

@@ -119,7 +119,8 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if !query.pipeline.last().is_some_and(is_output) {
         return reply(call, query, first, namespace).await;
     }
-    let (database, scope) = (call.database.clone(), call.scope());
+    let database = call.database.clone();
+    let scope = call.scope();
     if call.names_linearizable() {
         return Err(DocumentError::invalid_options(
             "$out and $merge can't have the readConcern level linearizable",
@@ -131,7 +132,8 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         return Err(Refusal::new(ErrorCode::NotARetryableWriteCommand, message).into());
     }
     let given_up = GivenUp::default();
-    let (cancel, of) = (given_up.flag(), database.clone());
+    let cancel = given_up.flag();
+    let of = database.clone();
     let cursor = call.read("the pipeline was opened", move |serving| {
         scope.open(serving, &of, Query::Aggregate(query.into()), cancel)
     });
@@ -167,7 +169,8 @@ pub async fn reply(
     first: First,
     namespace: String,
 ) -> Result<Reply, ServiceError> {
-    let (database, scope) = (call.database.clone(), call.scope());
+    let database = call.database.clone();
+    let scope = call.scope();
     first
         .of_read(call, namespace, move |serving, cancel| {
             let cursor = scope.open(serving, &database, Query::Aggregate(query.into()), cancel)?;

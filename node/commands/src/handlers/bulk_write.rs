@@ -71,14 +71,16 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let done = call.write(bytes, move |mut write| async move {
         let databases: Vec<&str> = databases.iter().map(String::as_str).collect();
         let statement = |index: usize| shared.read(&operations[index]).map(|(_, _, statement)| statement);
-        let (count, bypass) = (operations.len(), shared.bypass_validation);
+        let count = operations.len();
+        let bypass = shared.bypass_validation;
         run_in_databases(&mut write, &databases, |index| places[index], count, ordered, bypass, statement)
             .await
     });
     let (outcomes, applied_index) = done.await?;
 
     let mut totals = Totals::default();
-    let (mut results, mut messages) = (Vec::new(), Messages::default());
+    let mut results = Vec::new();
+    let mut messages = Messages::default();
     for outcome in &outcomes {
         let kind = kinds[outcome.index];
         totals.add(kind, &outcome.result);
@@ -105,7 +107,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 
 /// The distinct databases of `nsInfo`, and its collections.
 fn read_namespaces(namespaces: &[Bytes]) -> Result<(Vec<String>, Vec<Collection>), Refusal> {
-    let (mut databases, mut places) = (Vec::new(), BTreeMap::new());
+    let mut databases = Vec::new();
+    let mut places = BTreeMap::new();
     let mut collections = Vec::with_capacity(namespaces.len());
     for namespace in namespaces {
         let mut fields = Arguments::read("bulkWrite.nsInfo", namespace)?;

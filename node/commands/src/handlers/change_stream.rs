@@ -98,7 +98,8 @@ fn read(call: &Call, query: AggregateQuery) -> Result<StreamRequest, Refusal> {
     );
     let mut options = Arguments::read(STAGE, &options)?;
     let watched = watched(call, collection, options.flag("allChangesForCluster")?)?;
-    let (start, shape) = (start(&mut options)?, shape(&mut options)?);
+    let start = start(&mut options)?;
+    let shape = shape(&mut options)?;
     options.ignore(&WITHOUT_EFFECT);
     options.finish()?;
     let splits = take_split(&mut pipeline)?;

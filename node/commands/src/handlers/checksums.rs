@@ -24,11 +24,15 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
         return Err(DocumentError::bad_value("'dbHash.collections' must contain strings").into());
     }
     validate_names(&call.database, None)?;
-    let (database, started, given_up) = (call.database.clone(), Instant::now(), GivenUp::default());
+    let database = call.database.clone();
+    let started = Instant::now();
+    let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let hashed = call.read("the collections were hashed", move |serving| {
         in_database(serving, &database, "hash collections", |database| {
-            let (mut hashes, mut capped, mut of_all) = (Document::new(), Vec::new(), Md5::new());
+            let mut hashes = Document::new();
+            let mut capped = Vec::new();
+            let mut of_all = Md5::new();
             for collection in serving
                 .engine
                 .catalogs()
@@ -79,11 +83,14 @@ pub async fn data_size(call: &Call, mut arguments: Arguments<'_>) -> Result<Repl
     for bound in ["min", "max"] {
         arguments.refuse(bound, "measure a range with $match, $bsonSize and $group")?;
     }
-    let (database, collection) = (database.to_owned(), collection.to_owned());
-    let (started, given_up) = (Instant::now(), GivenUp::default());
+    let database = database.to_owned();
+    let collection = collection.to_owned();
+    let started = Instant::now();
+    let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let measured = call.read("the collection was measured", move |serving| {
-        let (mut bytes, mut documents) = (0, 0_i64);
+        let mut bytes = 0;
+        let mut documents = 0_i64;
         in_database(serving, &database, "measure a collection", |database| {
             scan(&serving.engine, FindQuery::new(database, collection), &cancel, |document| {
                 bytes += long(document.len());
@@ -113,10 +120,12 @@ pub async fn file_md5(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Se
     validate_names(&call.database, Some(&collection))?;
     call.require(Right::Find, call.resource(&collection)).await?;
     let filter = doc! { "files_id": { "$eq": arguments.remove("filemd5") }, "n": { "$gte": 0 } };
-    let (database, given_up) = (call.database.clone(), GivenUp::default());
+    let database = call.database.clone();
+    let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let hashed = call.read("the file was hashed", move |serving| {
-        let (mut hash, mut chunks) = (Md5::new(), 0);
+        let mut hash = Md5::new();
+        let mut chunks = 0;
         in_database(serving, &database, "hash a file", |database| {
             let query =
                 FindQuery { filter, sort: Some(doc! { "n": 1 }), ..FindQuery::new(database, collection) };

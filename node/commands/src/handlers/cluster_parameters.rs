@@ -62,8 +62,10 @@ fn read_retention(given: &Document) -> Result<Retention, Refusal> {
     let given = Bytes::from(
         given.to_vec().map_err(|_| DocumentError::invalid_bson("the parameter is not valid BSON"))?,
     );
-    let (mut fields, default) = (Arguments::read(RETENTION_PARAMETER, &given)?, Retention::default());
-    let (seconds, bytes) = (fields.count("seconds")?, fields.count("bytes")?);
+    let mut fields = Arguments::read(RETENTION_PARAMETER, &given)?;
+    let default = Retention::default();
+    let seconds = fields.count("seconds")?;
+    let bytes = fields.count("bytes")?;
     fields.finish()?;
     if bytes.is_some_and(|bytes| bytes < MIN_RETAINED_BYTES) {
         let message =

@@ -29,7 +29,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let bucketing = arguments
         .document("timeseries")?
         .map(|options| read_bucketing(Arguments::read("timeseries", &options)?));
-    let (becomes_unique, is_dry_run) = (index_options.contains_key("unique"), arguments.flag("dryRun")?);
+    let becomes_unique = index_options.contains_key("unique");
+    let is_dry_run = arguments.flag("dryRun")?;
     let index_options = match index {
         Some(_) => {
             index_options.to_vec().map_err(|error| ServiceError::internal("write options", &error))?.into()
@@ -91,8 +92,10 @@ async fn refuse_duplicates(
     collection: String,
     index: IndexReference,
 ) -> Result<(), ServiceError> {
-    let (database, given_up) = (call.database.clone(), GivenUp::default());
-    let (cancel, may_read) = (given_up.flag(), call.may(Right::Find, call.resource(&collection)));
+    let database = call.database.clone();
+    let given_up = GivenUp::default();
+    let cancel = given_up.flag();
+    let may_read = call.may(Right::Find, call.resource(&collection));
     let groups = call.read("the index was checked", move |serving| {
         in_database(serving, &database, "look for duplicates", |database| {
             serving.engine.integrity().duplicates(database, &collection, &index, &cancel)
@@ -111,7 +114,8 @@ async fn refuse_duplicates(
 /// Which index is meant, and its options that change.
 fn read_index(index: &Bytes) -> Result<(IndexReference, Document), Refusal> {
     let mut fields = Arguments::read("collMod.index", index)?;
-    let (name, keys) = (fields.text("name")?, fields.document("keyPattern")?);
+    let name = fields.text("name")?;
+    let keys = fields.document("keyPattern")?;
     let mut options = Document::new();
     match fields.number("expireAfterSeconds")? {
         Some(..0) => {

@@ -11,7 +11,8 @@ use crate::reply::{Reply, long};
 
 /// Compacts a collection on the member that answers, as in MongoDB. Reads and writes go on.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (collection, database) = (collection(call, &mut arguments)?, call.database.clone());
+    let collection = collection(call, &mut arguments)?;
+    let database = call.database.clone();
     arguments.ignore(&["force"]);
     if arguments.count("freeSpaceTargetMB")? == Some(0) {
         return Err(Refusal::argument("'freeSpaceTargetMB' must be at least 1").into());

@@ -39,7 +39,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 
 /// Copies the newest documents that fit into a new collection.
 pub async fn clone(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (name, target) = (collection(call, &mut arguments)?, arguments.text("toCollection")?);
+    let name = collection(call, &mut arguments)?;
+    let target = arguments.text("toCollection")?;
     let target = arguments.required("toCollection", target)?.to_owned();
     validate_namespace(&call.database, &target)?;
     call.require(Right::Find, call.resource(&name)).await?;

@@ -23,7 +23,8 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<FindQuery, Serv
 /// Counts the documents that match a filter.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let query = read(call, arguments)?;
-    let (database, scope) = (call.database.clone(), call.scope());
+    let database = call.database.clone();
+    let scope = call.scope();
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let counted = call.read("the documents were counted", move |serving| {

@@ -61,7 +61,8 @@ pub async fn with_uuid(
     let wanted = (name.clone(), options.clone().unwrap_or_default());
     let result = call.write(0, move |mut write| async move {
         let create = |database_id| {
-            let (name, options) = (name.clone(), options.clone());
+            let name = name.clone();
+            let options = options.clone();
             Action::CreateCollection(CreateCollection { database_id, name, options, uuid: uuid.clone() })
         };
         write.in_database_or_new(&database, create).await

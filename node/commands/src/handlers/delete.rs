@@ -71,7 +71,8 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
 fn read(shared: &DeleteDocuments, delete: &Bytes) -> Result<DeleteDocuments, Refusal> {
     let mut fields = Arguments::read("delete.deletes", delete)?;
     fields.ignore(&["sampleId"]);
-    let (filter, limit) = (fields.document("q")?, fields.take("limit").and_then(as_double));
+    let filter = fields.document("q")?;
+    let limit = fields.take("limit").and_then(as_double);
     // Half a document is not none, which would mean all.
     let limit = fields.required("limit", limit)?;
     if limit != 0.0 && limit != 1.0 {

@@ -25,7 +25,8 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Str
 /// Answers with the values that a field has in the documents that match, each once.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (query, key) = read(call, arguments)?;
-    let (database, scope) = (call.database.clone(), call.scope());
+    let database = call.database.clone();
+    let scope = call.scope();
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let found = call.read("the values were found", move |serving| {

@@ -19,7 +19,8 @@ use crate::reply::Reply;
 /// The parsed arguments of a find, and the size of its first batch.
 pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, First), ServiceError> {
     let query = read_query(call, &mut arguments, "filter")?;
-    let (min, max) = (arguments.decoded("min")?, arguments.decoded("max")?);
+    let min = arguments.decoded("min")?;
+    let max = arguments.decoded("max")?;
     let query = FindQuery {
         hint: Hint::with_range(query.hint, min.unwrap_or_default(), max.unwrap_or_default())?,
         return_key: arguments.flag("returnKey")?,
@@ -44,7 +45,8 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Fir
         no_timeout: arguments.flag("noCursorTimeout")?,
         ..First::of_size(arguments.count("batchSize")?)
     };
-    let (is_tailable, awaits) = (arguments.flag("tailable")?, arguments.flag("awaitData")?);
+    let is_tailable = arguments.flag("tailable")?;
+    let awaits = arguments.flag("awaitData")?;
     if awaits && !is_tailable {
         return Err(DocumentError::failed_to_parse("'awaitData' requires 'tailable'").into());
     }
@@ -63,11 +65,12 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Fir
 
 /// Finds documents; those beyond the first batch wait for `getMore`.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (is_tailable, awaits) =
-        (arguments.only("tailable").flag("tailable")?, arguments.only("awaitData").flag("awaitData")?);
+    let is_tailable = arguments.only("tailable").flag("tailable")?;
+    let awaits = arguments.only("awaitData").flag("awaitData")?;
     let (query, first) = read(call, arguments)?;
-    let (database, namespace, scope) =
-        (call.database.clone(), call.namespace(&query.collection), call.scope());
+    let database = call.database.clone();
+    let namespace = call.namespace(&query.collection);
+    let scope = call.scope();
     if is_tailable {
         let open = move |serving: &Arc<Serving>, _: &Namespaces| {
             let cursor = in_database(serving, &database, "open a cursor", |id| {

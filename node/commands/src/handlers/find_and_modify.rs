@@ -82,8 +82,9 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Action, Refusal
     let hint = hint(&mut arguments, "hint")?;
     let array_filters = arguments.documents("arrayFilters")?;
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
-    let (remove, new, upsert) =
-        (arguments.flag("remove")?, arguments.flag("new")?, arguments.flag("upsert")?);
+    let remove = arguments.flag("remove")?;
+    let new = arguments.flag("new")?;
+    let upsert = arguments.flag("upsert")?;
     let collation = write_collation(&mut arguments)?;
     check_positional(&filter, &projection, new)?;
     let wrong = |message: &str| Err(DocumentError::failed_to_parse(message).into());

@@ -34,7 +34,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     if let Some(needs) = lease.needs() {
         needs.confirm(&call.context.access, &call.caller.identity).await?;
     }
-    let (waits, shape) = (matches!(reader, Reader::Tail(_)), lease.shape());
+    let waits = matches!(reader, Reader::Tail(_));
+    let shape = lease.shape();
     let batch = pin!(next_batch(call, (lease, reader), (id, namespace), documents));
     if waits {
         return batch.await;
@@ -51,8 +52,10 @@ async fn next_batch(
     (id, namespace): (i64, String),
     documents: usize,
 ) -> Result<Reply, ServiceError> {
-    let (cursors, serving) = (call.context.open_cursors.clone(), call.context.serving()?);
-    let (applied_index, at_cluster_time) = (lease.applied_index(), lease.at_cluster_time());
+    let cursors = call.context.open_cursors.clone();
+    let serving = call.context.serving()?;
+    let applied_index = lease.applied_index();
+    let at_cluster_time = lease.at_cluster_time();
     let mut page = Page { namespace, applied_index, at_cluster_time, ..Page::default() };
     let rest = match reader {
         Reader::Tail(tailing) if !tailing.awaits && call.max_time.is_some() => {

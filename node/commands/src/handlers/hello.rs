@@ -76,7 +76,8 @@ async fn await_change(call: &Call, arguments: &mut Arguments<'_>) -> Result<(), 
 
 /// The fields about the replica set. `primary_field` is the name of the one that says whether this member takes writes.
 pub fn describe(call: &Call, primary_field: &str) -> Document {
-    let (topology, member) = (&call.context.topology, &call.context.member);
+    let topology = &call.context.topology;
+    let member = &call.context.member;
     let view = topology.current();
     let is_primary = view.standing == Standing::Primary;
     let mut fields = doc! { "topologyVersion": topology.version(&view), primary_field: is_primary };

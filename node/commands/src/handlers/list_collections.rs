@@ -44,7 +44,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let has_views = sees_all && collections.iter().any(|collection| collection.options.view.is_some());
     let views = has_views
         .then(|| doc! { "name": VIEWS, "type": "collection", "options": {}, "info": { "readOnly": true } });
-    let (mut documents, name_of) = (Vec::new(), |shown| only(shown, &["name", "type"]));
+    let mut documents = Vec::new();
+    let name_of = |shown| only(shown, &["name", "type"]);
     for shown in own.chain(
         admin_collections::listing(call)?
             .into_iter()
@@ -62,7 +63,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 
 fn show(collection: &CollectionSummary) -> Result<Document, ServiceError> {
     let collation = Collation::parse(&optional(&collection.options.collation)?.unwrap_or_default())?;
-    let (options, kind) = (&collection.options, collection.type_name());
+    let options = &collection.options;
+    let kind = collection.type_name();
     let info = match options.view {
         Some(_) => doc! { "readOnly": true },
         None if options.time_series.is_some() => doc! { "readOnly": false },

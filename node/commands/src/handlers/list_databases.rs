@@ -33,7 +33,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         });
         databases.sort_by(|one, other| one.name.cmp(&other.name));
     }
-    let (mut shown, mut total) = (Vec::new(), 0);
+    let mut shown = Vec::new();
+    let mut total = 0;
     let access = &call.context.access;
     for database in
         databases.into_iter().filter(|database| access.shows_database(&call.caller.identity, &database.name))

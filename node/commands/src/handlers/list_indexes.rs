@@ -15,7 +15,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     arguments.ignore(&["includeIndexBuildInfo", "includeBuildUUIDs"]);
     arguments.finish()?;
     let namespace = call.namespace(&collection);
-    let (database, missing) = (call.database.clone(), namespace.clone());
+    let database = call.database.clone();
+    let missing = namespace.clone();
     let listed = call.read("the indexes were listed", move |serving| {
         let applied_index = applied_index(serving);
         let indexes = in_database(serving, &database, "list indexes", |database| {

@@ -93,7 +93,8 @@ fn running(call: &Call, of_all_users: bool, with_idle: bool) -> Vec<Document> {
 }
 
 fn show_transaction(call: &Call, open: &SessionTransaction) -> Document {
-    let (age, lifetime) = (open.began.elapsed(), call.context.member.limits().transaction_lifetime);
+    let age = open.began.elapsed();
+    let lifetime = call.context.member.limits().transaction_lifetime;
     let time =
         |time: SystemTime| DateTime::from_system_time(time).try_to_rfc3339_string().unwrap_or_default();
     let began = SystemTime::now() - age;

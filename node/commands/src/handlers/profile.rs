@@ -18,8 +18,9 @@ use crate::reply::{Reply, count, long};
 /// Changes the settings of the database, and returns those from before.
 pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     validate_names(&call.database, None)?;
-    let (monitor, serving, changes) =
-        (&call.context.monitor, call.context.serving()?, !only_reads_profile(&arguments));
+    let monitor = &call.context.monitor;
+    let serving = call.context.serving()?;
+    let changes = !only_reads_profile(&arguments);
     let default_ms = long(monitor.options.slow.as_millis());
     let old = monitor.profiler.read(&serving.engine, &call.database, |profile| profile.settings.clone());
     let old = old.unwrap_or(Settings { slow_ms: default_ms, sample_rate: 1.0, ..Settings::default() });
@@ -75,7 +76,8 @@ pub async fn define(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, 
     arguments.ignore(&[call.spec.name, "capped"]);
     let size = arguments.count("size")?.map_or(DEFAULT_BYTES, |size| size.min(MAX_BYTES as u64) as usize);
     arguments.finish()?;
-    let (serving, namespace) = (call.context.serving()?, call.namespace(COLLECTION));
+    let serving = call.context.serving()?;
+    let namespace = call.namespace(COLLECTION);
     let reply = call.context.monitor.profiler.change(&serving.engine, &call.database, |profile| {
         match call.spec.name {
             "create" if profile.collection.get_or_insert_with(|| Entries::new(size)).capacity == size => {

@@ -15,7 +15,8 @@ use crate::reply::Reply;
 
 /// Gives a collection another name.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (from, to) = (arguments.text("renameCollection")?, arguments.text("to")?);
+    let from = arguments.text("renameCollection")?;
+    let to = arguments.text("to")?;
     let (database, name) = split(arguments.required("renameCollection", from)?)?;
     let (target, to) = split(arguments.required("to", to)?)?;
     let drop_target = arguments.flag("dropTarget")?;
@@ -49,11 +50,13 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         let moved = call.write(0, move |mut write| async move { relocation.run(&mut write).await });
         return Reply::new(Document::new(), moved.await?);
     }
-    let (name, to) = (name.to_owned(), to.to_owned());
+    let name = name.to_owned();
+    let to = to.to_owned();
     let database = database.to_owned();
     let result = call.write(0, move |mut write| async move {
         let rename = |database_id| {
-            let (name, to) = (name.clone(), to.clone());
+            let name = name.clone();
+            let to = to.clone();
             Action::RenameCollection(RenameCollection { database_id, name, to, drop_target, target: None })
         };
         write.in_database(&database, rename).await
@@ -68,8 +71,8 @@ async fn authorize(
     to: Resource<'_>,
     drop_target: bool,
 ) -> Result<(), ServiceError> {
-    let (whole, reveals) =
-        (Resource::database(from.database), call.may(Right::Find, to) && !call.may(Right::Find, from));
+    let whole = Resource::database(from.database);
+    let reveals = call.may(Right::Find, to) && !call.may(Right::Find, from);
     if from.database == to.database && !reveals && call.may(Right::RenameCollection, whole) {
         call.require(Right::RenameCollection, whole).await?;
     } else {

@@ -15,7 +15,8 @@ const DOWN: (i32, &str) = (8, "(not reachable/healthy)");
 
 /// The state of each member. Only the leader has contact with all; followers report each other as unknown.
 pub fn status(call: &Call) -> Result<Reply, ServiceError> {
-    let (serving, topology) = (call.context.serving()?, &call.context.topology);
+    let serving = call.context.serving()?;
+    let topology = &call.context.topology;
     let raft = serving.view();
     let view = topology.current();
     let (own_time, own_date) = last_write(call, &view);
@@ -76,7 +77,8 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
 
 /// The membership. Learners are hidden members without a vote.
 pub fn config(call: &Call) -> Result<Reply, ServiceError> {
-    let (serving, topology) = (call.context.serving()?, &call.context.topology);
+    let serving = call.context.serving()?;
+    let topology = &call.context.topology;
     let view = topology.current();
     let members = view.hosts.iter().map(|(id, host)| {
         doc! {
@@ -104,7 +106,8 @@ pub fn config(call: &Call) -> Result<Reply, ServiceError> {
 
 /// The members that this one replicates with now. It has no pools, so each counts as one connection in use.
 pub fn contacts(call: &Call) -> Result<Reply, ServiceError> {
-    let (raft, view) = (call.context.serving()?.view(), call.context.topology.current());
+    let raft = call.context.serving()?.view();
+    let view = call.context.topology.current();
     let others = view.hosts.iter().filter(|(id, _)| **id != raft.id());
     let in_use = |id: u64| i32::from(raft.answers(id) || view.primary == Some(id));
     let total: i32 = others.clone().map(|(id, _)| in_use(*id)).sum();

@@ -22,7 +22,8 @@ const LOGS: [&str; 2] = ["global", "startupWarnings"];
 
 /// `hostInfo`.
 pub fn host_info(call: &Call) -> Result<Reply, ServiceError> {
-    let (name, memory) = (rustix::system::uname(), rustix::system::sysinfo());
+    let name = rustix::system::uname();
+    let memory = rustix::system::sysinfo();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let reply = doc! {
         "system": {

@@ -15,12 +15,14 @@ use crate::spec::{OpClass, Trait};
 /// Reports this member's counters. A section is left out if the command sets its name to 0.
 pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let context = &call.context;
-    let (uptime, traffic, usage) =
-        (context.member.uptime(), &context.activity.traffic, context.activity.total());
+    let uptime = context.member.uptime();
+    let traffic = &context.activity.traffic;
+    let usage = context.activity.total();
     let operations = |class: OpClass| long(usage[class as usize].0);
     let open = traffic.open.load(Relaxed);
     let clients = |of: fn(&Gate) -> usize| {
-        let (readers, writers) = (of(&context.reads) as u64, of(&context.writes) as u64);
+        let readers = of(&context.reads) as u64;
+        let writers = of(&context.writes) as u64;
         doc! { "total": count(readers + writers), "readers": count(readers), "writers": count(writers) }
     };
     let mut reply = doc! {
@@ -77,7 +79,8 @@ pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceEr
 }
 
 fn metrics(call: &Call) -> Document {
-    let (work, by_command) = (call.context.monitor.usage().work, call.context.activity.by_command());
+    let work = call.context.monitor.usage().work;
+    let by_command = call.context.activity.by_command();
     let commands = call.table.specs().into_iter().filter(|spec| !spec.has(Trait::Handshake)).map(|spec| {
         let outcomes = by_command.get(spec.name).copied().unwrap_or_default();
         (spec.name.to_owned(), doc! { "failed": long(outcomes.failed), "total": long(outcomes.total) }.into())
@@ -113,8 +116,8 @@ fn process() -> Document {
 }
 
 fn transactions(call: &Call) -> Document {
-    let (open, [started, committed, aborted]) =
-        (call.context.transactions.open(), call.context.transactions.totals());
+    let open = call.context.transactions.open();
+    let [started, committed, aborted] = call.context.transactions.totals();
     let active = open.iter().filter(|open| open.is_active()).count();
     doc! {
         "currentActive": long(active),

@@ -36,7 +36,8 @@ pub async fn run(call: &Call, collection: &str, arguments: Arguments<'_>) -> Res
         }
         "count" => {
             let query = count::read(call, arguments)?;
-            let (filter, mut matches) = (Filter::parse(&query.filter)?, 0_u64);
+            let filter = Filter::parse(&query.filter)?;
+            let mut matches = 0_u64;
             for document in documents(call, collection).await? {
                 matches += u64::from(filter.matches(&document)?);
             }

@@ -39,9 +39,11 @@ pub async fn users(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
             call.require(Right::ViewUser, Resource::database(database)).await?;
         }
     }
-    let (details, mut shown) = (Details::read(call, &mut arguments).await?, List::default());
+    let details = Details::read(call, &mut arguments).await?;
+    let mut shown = List::default();
     let is_wanted = |user: &UserName| {
-        let (database, name) = (Some(user.database.as_str()), Some(user.name.as_str()));
+        let database = Some(user.database.as_str());
+        let name = Some(user.name.as_str());
         [(None, None), (database, None), (database, name)].iter().any(|way| wanted.contains(way))
     };
     for user in manage::list_where(&call.context.access, is_wanted)? {
@@ -97,7 +99,8 @@ pub async fn roles(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
 
 /// `connectionStatus`: who is logged in.
 pub fn connection_status(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (identity, access) = (&call.caller.identity, &call.context.access);
+    let identity = &call.caller.identity;
+    let access = &call.context.access;
     let users =
         identity.login.iter().map(|login| doc! { "user": &login.name.name, "db": &login.name.database });
     let custom = identity.login.as_ref().and_then(|_| manage::custom_roles(access).ok()).unwrap_or_default();
@@ -136,8 +139,8 @@ struct Details {
 
 impl Details {
     async fn read(call: &Call, arguments: &mut Arguments<'_>) -> Result<Self, ServiceError> {
-        let (with_privileges, with_restrictions) =
-            (arguments.flag("showPrivileges")?, arguments.flag("showAuthenticationRestrictions")?);
+        let with_privileges = arguments.flag("showPrivileges")?;
+        let with_restrictions = arguments.flag("showAuthenticationRestrictions")?;
         // Every member lists built-in roles, also without a leader.
         if call.spec.name == "usersInfo" {
             drop(call.begin_read().await?);
@@ -146,7 +149,8 @@ impl Details {
     }
 
     fn user(&self, user: &UserRecord) -> Result<Document, DocumentError> {
-        let (mut shown, roles) = (show_user(user)?, inherited(&self.custom, &user.roles));
+        let mut shown = show_user(user)?;
+        let roles = inherited(&self.custom, &user.roles);
         let mechanisms = Mechanism::ALL
             .into_iter()
             .filter(|mechanism| mechanism.keys_of(user).is_some())
@@ -166,7 +170,8 @@ impl Details {
     }
 
     fn role(&self, role: GrantedRole) -> Result<Document, DocumentError> {
-        let (record, all) = (self.custom.get(&role), inherited(&self.custom, std::slice::from_ref(&role)));
+        let record = self.custom.get(&role);
+        let all = inherited(&self.custom, std::slice::from_ref(&role));
         let (own, others) = all.split_at(1);
         let mut shown =
             record.map(|_| doc! { "_id": format!("{}.{}", role.database, role.role) }).unwrap_or_default();

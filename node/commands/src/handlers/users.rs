@@ -93,7 +93,8 @@ fn read_role_change(call: &Call, mut arguments: Arguments<'_>) -> Result<RoleCha
         roles: read_roles(&mut arguments, &call.database)?,
         restrictions: read_restrictions(&mut arguments)?,
     };
-    let (privileges, roles) = (fields.privileges.as_ref().map(Vec::len), fields.roles.as_ref().map(Vec::len));
+    let privileges = fields.privileges.as_ref().map(Vec::len);
+    let roles = fields.roles.as_ref().map(Vec::len);
     match call.spec.name {
         "dropRole" => Ok(RoleChange::Drop),
         "createRole" => {

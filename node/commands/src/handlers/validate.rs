@@ -26,7 +26,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     ]);
     arguments.finish()?;
     let namespace = call.namespace(&collection);
-    let (database, missing) = (call.database.clone(), namespace.clone());
+    let database = call.database.clone();
+    let missing = namespace.clone();
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let report = call.read("the collection was read", move |serving| {

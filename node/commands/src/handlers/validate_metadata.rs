@@ -19,19 +19,22 @@ const MAX_FINDINGS: usize = 200;
 
 /// Checks one collection, one database, or all.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let (database, collection) =
-        (arguments.text("db")?.unwrap_or_default(), arguments.text("collection")?.unwrap_or_default());
+    let database = arguments.text("db")?.unwrap_or_default();
+    let collection = arguments.text("collection")?.unwrap_or_default();
     call.require(Right::Validate, Resource { database, collection }).await?;
     let api = arguments.document("apiParameters")?;
     let api = arguments.required("apiParameters", api)?;
     let mut api = Arguments::read("apiParameters", &api)?;
-    let (version, is_strict) = (api.text("version")?, api.flag("strict")?);
+    let version = api.text("version")?;
+    let is_strict = api.flag("strict")?;
     if api.required("version", version)? != "1" {
         return Err(Refusal::new(ErrorCode::APIVersionError, "API version must be \"1\"").into());
     }
-    let (database, collection) = (database.to_owned(), collection.to_owned());
+    let database = database.to_owned();
+    let collection = collection.to_owned();
     let found = call.read("the definitions were checked", move |serving| {
-        let (databases, mut found) = (serving.engine.databases(), Vec::new());
+        let databases = serving.engine.databases();
+        let mut found = Vec::new();
         // Nothing is deprecated in version 1.
         for id in databases.ids().into_iter().filter(|_| is_strict) {
             if let Some(name) = databases
@@ -55,7 +58,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 }
 
 fn check(engine: &Engine, id: DatabaseId, database: &str, only: &str) -> Result<Vec<Document>, StorageError> {
-    let (mut found, code) = (Vec::new(), ErrorCode::APIStrictError);
+    let mut found = Vec::new();
+    let code = ErrorCode::APIStrictError;
     for collection in
         engine.catalogs().list_collections(id)?.into_iter().filter(|one| only.is_empty() || one.name == only)
     {

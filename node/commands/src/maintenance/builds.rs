@@ -28,7 +28,8 @@ pub(super) async fn build_indexes(builds: &IndexBuilds, serving: &Serving) -> In
     loop {
         let mut last_index = serving.engine.databases().published_index();
         // The first step is short, and shows whether others write.
-        let (mut is_alone, mut others_wrote) = (false, None);
+        let mut is_alone = false;
+        let mut others_wrote = None;
         while let Some(mut stretch) = serving.engine.catalogs().next_build_stretch().or_else(|| {
             // Only with collation data that all members have.
             let rules = Rules::of_feature(serving.features().version());

@@ -36,7 +36,8 @@ async fn trim(serving: &Serving, database: DatabaseId) -> Turn<()> {
 /// Evicts what single commands had no room for, one part of each collection in turn.
 pub(super) async fn evict(serving: &Serving) -> Infallible {
     loop {
-        let (began, mut has_evicted) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut has_evicted = false;
         let due = with_engine(serving, |engine| engine.catalogs().due_evictions()).await;
         for action in due.unwrap_or_default() {
             let result = propose_system(serving, Action::Evict(action), ENTRY_LIMIT).await;

@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_stall_writes_a_limited_number_of_lines() {
-        let (lines, now) = (LoggedLines::default(), Instant::now());
+        let lines = LoggedLines::default();
+        let now = Instant::now();
         assert_eq!((0..1000).filter(|_| lines.may_log(now)).count(), 100);
         assert!(lines.may_log(now + Duration::from_secs(1)));
     }

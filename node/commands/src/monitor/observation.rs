@@ -162,7 +162,8 @@ impl Drop for Observation<'_> {
             Some(Ok(returned)) => *returned,
             Some(Err(_)) | None => 0,
         };
-        let (monitor, elapsed) = (self.monitor, self.started.elapsed());
+        let monitor = self.monitor;
+        let elapsed = self.started.elapsed();
         let mut cost = Cost { micros: elapsed.as_micros() as u64, read: self.meter.read(), returned };
         let mut usage = lock(&monitor.usage);
         cost.add_to(&mut usage.work, self.operation.command);

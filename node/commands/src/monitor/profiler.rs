@@ -113,7 +113,8 @@ impl Profiler {
         }
         self.is_used.store(true, Relaxed);
         let new = Profile { database: engine.databases().id(database), ..Profile::default() };
-        let (result, databases) = (edit(all.entry(database.to_owned()).or_insert(new)), all.len());
+        let result = edit(all.entry(database.to_owned()).or_insert(new));
+        let databases = all.len();
         all.values_mut()
             .filter_map(|profile| profile.collection.as_mut())
             .for_each(|entries| entries.trim(databases));

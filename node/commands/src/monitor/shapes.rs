@@ -160,7 +160,8 @@ fn advise(shapes: &mut [Shape], engine: &Engine, deadline: Deadline) {
     let wasteful = shapes.iter_mut().filter(|shape| shape.example.is_some() && shape.is_wasteful());
     let mut left: Vec<_> = wasteful.take(MAX_ADVISED).collect();
     while let Some(first) = left.first().filter(|_| !deadline.is_over()) {
-        let (database, collection) = (first.database, first.totals.collection.clone());
+        let database = first.database;
+        let collection = first.totals.collection.clone();
         let adviser = Adviser::new(engine, database, &collection, deadline);
         for shape in
             left.extract_if(.., |shape| shape.database == database && shape.totals.collection == collection)
@@ -197,7 +198,8 @@ pub async fn list(
     deadline: &Deadline,
     wanted: QueriesRequest,
 ) -> Result<Vec<QueryShape>, ServiceError> {
-    let (access, who) = (services.access.clone(), who.clone());
+    let access = services.access.clone();
+    let who = who.clone();
     let advice_deadline = deadline.within(ADVICE_TIME.min(deadline.left() / 2));
     read::run(services, deadline, ReadConcern::Local, "the queries were listed", move |serving| {
         monitor.forget_dropped(&serving.engine);
@@ -221,7 +223,8 @@ mod tests {
 
     #[test]
     fn a_flood_of_cheap_shapes_is_bounded_and_keeps_the_expensive_one() {
-        let (shapes, query) = (Shapes::default(), Query::default());
+        let shapes = Shapes::default();
+        let query = Query::default();
         for number in 0..10_000 {
             let operation = Operation {
                 command: crate::spec_of("find").unwrap(),

@@ -33,10 +33,8 @@ impl CappedCopy {
         let database = write.existing_database(&self.source.database).await?.ok_or_else(missing)?;
         let source =
             Some(definition(write, database, &self.source.collection)?).filter(|source| source.exists);
-        let (options, target) = (
-            source.ok_or_else(missing)?.options.unwrap_or_default(),
-            definition(write, database, &self.target)?,
-        );
+        let options = source.ok_or_else(missing)?.options.unwrap_or_default();
+        let target = definition(write, database, &self.target)?;
         if options.view.is_some() || options.time_series.is_some() {
             return Err(DocumentError::new(
                 ErrorCode::CommandNotSupportedOnView,

@@ -40,7 +40,8 @@ struct Lease {
 
 impl Lease {
     fn change(&self, until_ms: i64, drops: bool) -> Action {
-        let (database_id, name) = (self.database_id, self.name.clone());
+        let database_id = self.database_id;
+        let name = self.name.clone();
         let move_lease = Some(MoveLease { held_until_ms: self.until_ms, until_ms, drops });
         Action::ModifyCollection(ModifyCollection {
             database_id,
@@ -92,8 +93,8 @@ impl Relocation {
         lease: &mut Lease,
         staging: &Staging,
     ) -> Result<u64, ServiceError> {
-        let (source, replaced) =
-            (DatabaseId(lease.database_id), definition(write, staging.database, &self.target.collection)?);
+        let source = DatabaseId(lease.database_id);
+        let replaced = definition(write, staging.database, &self.target.collection)?;
         let is_series = replaced.options.as_ref().is_some_and(|options| options.time_series.is_some());
         if replaced.exists && (!self.drop_target || is_series) {
             return Err(DocumentError::new(

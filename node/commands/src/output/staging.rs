@@ -35,8 +35,8 @@ impl Staging {
         write: &mut Write,
         definition: CollectionDefinition,
     ) -> Result<(), ServiceError> {
-        let (database_id, options) =
-            (self.database.0, definition.options.filter(|options| *options != CollectionOptions::default()));
+        let database_id = self.database.0;
+        let options = definition.options.filter(|options| *options != CollectionOptions::default());
         write
             .put(Action::CreateCollection(CreateCollection {
                 database_id,
@@ -72,7 +72,8 @@ impl Staging {
         documents: Vec<Bytes>,
         bypass_validation: bool,
     ) -> Result<Option<Refusal>, ServiceError> {
-        let (database_id, collection) = (self.database.0, self.name.clone());
+        let database_id = self.database.0;
+        let collection = self.name.clone();
         let action = InsertDocuments {
             database_id,
             collection,
@@ -93,7 +94,8 @@ impl Staging {
         to: &str,
         expected: CollectionDefinition,
     ) -> Result<u64, ServiceError> {
-        let (database_id, name) = (self.database.0, self.name.clone());
+        let database_id = self.database.0;
+        let name = self.name.clone();
         let rename = RenameCollection {
             database_id,
             name,

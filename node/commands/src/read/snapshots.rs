@@ -33,7 +33,8 @@ struct Kept {
 impl KeptSnapshots {
     /// The snapshot at the applied index `at`, or of the published state.
     pub(crate) fn get(&self, engine: &Engine, at: Option<u64>) -> Arc<ReadSnapshot> {
-        let (mut kept, now) = (self.kept(), Instant::now());
+        let mut kept = self.kept();
+        let now = Instant::now();
         let known =
             at.and_then(|at| kept.range((at, Consumer::MEMBER)..).next().filter(|(key, _)| key.0 == at));
         let (snapshot, taken) = match known {

@@ -47,9 +47,10 @@ impl Step {
         is_joined: bool,
     ) -> Result<Option<Self>, Refusal> {
         let invalid = |message: &str| Err(DocumentError::invalid_options(message).into());
-        let (start, autocommit) =
-            (arguments.optional_flag("startTransaction")?, arguments.optional_flag("autocommit")?);
-        let (is_numbered, is_end) = (arguments.peek("txnNumber").is_some(), spec.has(Trait::EndsTransaction));
+        let start = arguments.optional_flag("startTransaction")?;
+        let autocommit = arguments.optional_flag("autocommit")?;
+        let is_numbered = arguments.peek("txnNumber").is_some();
+        let is_end = spec.has(Trait::EndsTransaction);
         let starts = match (autocommit, start) {
             (None, None) if is_joined => false,
             _ if is_joined => return invalid("the call is already part of a transaction"),
@@ -60,7 +61,8 @@ impl Step {
             (_, Some(false)) => return invalid("Specifying startTransaction=false is not allowed"),
             (_, start) => start.is_some(),
         };
-        let (name, can_follow) = (spec.name, is_end || spec.has(Trait::JoinsTransaction));
+        let name = spec.name;
+        let can_follow = is_end || spec.has(Trait::JoinsTransaction);
         if !spec.has(Trait::Statement) && (starts || !can_follow) {
             let place = if can_follow { "as the first command of" } else { "in" };
             let advice = if name == "count" { ": use countDocuments" } else { "" };

@@ -45,7 +45,8 @@ impl Transactions {
                 }
                 match last.take(Stage::Committing) {
                     Ok(transaction) => {
-                        let (services, deadline) = (services.clone(), *deadline);
+                        let services = services.clone();
+                        let deadline = *deadline;
                         let commit = detached(async move {
                             let _turn = turn;
                             last.commit(&services, &serving, *transaction, &deadline).await

@@ -93,8 +93,9 @@ impl Transactions {
 
     /// Aborts transactions that can't continue, and all of them when the member drains.
     pub(crate) fn spawn_reaper(self: &Arc<Self>, member: &Arc<Member>) {
-        let (transactions, draining, member) =
-            (Arc::downgrade(self), member.draining().clone(), Arc::downgrade(member));
+        let transactions = Arc::downgrade(self);
+        let draining = member.draining().clone();
+        let member = Arc::downgrade(member);
         tokio::spawn(async move {
             loop {
                 let is_over = draining.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_none();
@@ -227,8 +228,9 @@ impl Transactions {
         if let Some(last) = self.sessions().last(id.session(), term) {
             return Ok(Some(last));
         }
-        let (session, engine, place) =
-            (*id.session(), serving.engine.clone(), services.reads.enter(0, deadline).await?);
+        let session = *id.session();
+        let engine = serving.engine.clone();
+        let place = services.reads.enter(0, deadline).await?;
         let number = blocking("the session was looked up", place, deadline, move || {
             engine.sessions().last_commit(&session).map_err(|error| match error {
                 coffer_storage::StorageError::DatabaseNotFound(_) => {

@@ -198,7 +198,8 @@ impl SessionTransaction {
         if !is_meant(&progress.stage) {
             return false;
         }
-        let (share, cursors) = (progress.share.take(), progress.cursors.take());
+        let share = progress.share.take();
+        let cursors = progress.cursors.take();
         let counts = share.as_ref().map(|share| &share.totals.counts);
         match (&last, counts) {
             (Stage::Committed(_), Some([_, committed, _])) => {
@@ -213,7 +214,8 @@ impl SessionTransaction {
         }
         let before = std::mem::replace(&mut progress.stage, last);
         drop((progress, before));
-        let (session, number) = (Some(*self.id.session()), Some(self.id.sequence()));
+        let session = Some(*self.id.session());
+        let number = Some(self.id.sequence());
         if let Some(cursors) = cursors {
             cursors.end_transaction(|client| client.session == session && client.transaction == number);
         }

@@ -136,8 +136,9 @@ impl SessionTransaction {
         if let Action::Insert(insert) = &mut action {
             insert.documents.iter_mut().for_each(|document| *document = Bytes::copy_from_slice(document));
         }
-        let (command, engine, patience) =
-            (proposer.command(action)?, &serving.engine, deadline.within(RESTART_WAIT));
+        let command = proposer.command(action)?;
+        let engine = &serving.engine;
+        let patience = deadline.within(RESTART_WAIT);
         loop {
             if deadline.is_over() {
                 return Err(ServiceError::Deadline("the statement had ended"));

@@ -47,7 +47,8 @@ impl Totals {
 
     /// Counts a transaction, even beyond the limit.
     pub(super) fn share(self: &Arc<Self>, client: &Client, transaction: Weak<SessionTransaction>) -> Share {
-        let (path, number) = (Group::connection_of(client), self.next_number.fetch_add(1, Relaxed));
+        let path = Group::connection_of(client);
+        let number = self.next_number.fetch_add(1, Relaxed);
         self.ledger(Resource::Count).add(&path, number, 1, transaction.clone());
         Share { totals: self.clone(), transaction, path, number, bytes: 0, memory: self.memory.hold(0) }
     }
@@ -90,8 +91,8 @@ impl Share {
     /// # Errors
     /// They are more than all transactions may have.
     pub(super) fn resize(&mut self, bytes: usize) -> Result<bool, ServiceError> {
-        let (before, limit) =
-            (std::mem::replace(&mut self.bytes, bytes), self.totals.limits.transaction_bytes());
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        let limit = self.totals.limits.transaction_bytes();
         if bytes == before {
             return Ok(false);
         }

@@ -169,10 +169,12 @@ pub async fn run_in_databases(
         }
     }
     let mut outcomes = Vec::with_capacity(count);
-    let (mut applied_index, mut next) = (0, 0);
+    let mut applied_index = 0;
+    let mut next = 0;
     while next < count {
         let end = (next..count).find(|index| database_of(*index) != database_of(next)).unwrap_or(count);
-        let (target, before) = (&mut targets[database_of(next)], outcomes.len());
+        let target = &mut targets[database_of(next)];
+        let before = outcomes.len();
         if is_split_by_locks {
             target.check_lock(write);
         }
@@ -289,7 +291,8 @@ async fn run_range(
     applied_index: &mut u64,
 ) -> Result<(), ServiceError> {
     let Target { name: database, is_there, .. } = *target;
-    let (mut next, count) = (range.start, range.end);
+    let mut next = range.start;
+    let count = range.end;
     let mut offered = MOST_SHARED;
     while next < count {
         let before = outcomes.len();
@@ -399,7 +402,8 @@ async fn run_together(
             write.commands.take_back(length - place);
             return Ok(());
         }
-        let (modified, deleted) = (result.modified, result.deleted);
+        let modified = result.modified;
+        let deleted = result.deleted;
         let result = check(result).and_then(check_complete).map_err(|error| match statement(first + place) {
             Ok(Statement::Update(action)) => {
                 partly(in_collection(error, database, &action.collection), modified, "changed")

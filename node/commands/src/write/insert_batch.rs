@@ -96,7 +96,8 @@ impl InsertBatch {
     /// split is deterministic, so that a retry matches the records of its first attempt.
     pub fn split(&self) -> Vec<std::ops::Range<usize>> {
         let mut runs = Vec::new();
-        let (mut start, mut bytes) = (0, 0);
+        let mut start = 0;
+        let mut bytes = 0;
         for (position, document) in self.documents.iter().enumerate() {
             let size = document.len() + FRAME_BYTES;
             if position > start && bytes + size > ENTRY_TARGET_BYTES {

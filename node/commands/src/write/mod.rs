@@ -189,8 +189,10 @@ where
         // Whatever the write does, its reply must get through.
         request.exempt();
     }
-    let (requests, weight) = (context.member.requests().clone(), Weight::current());
-    let (consumer, is_plain) = (Consumer::current(), transaction.is_none());
+    let requests = context.member.requests().clone();
+    let weight = Weight::current();
+    let consumer = Consumer::current();
+    let is_plain = transaction.is_none();
     let place = context.writes.enter_for(consumer, bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone(), place);
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
@@ -200,7 +202,8 @@ where
         IdSource::Repeatable { first, .. } if features.has(Feature::InsertionOrder) => first,
         _ => 0,
     };
-    let (new_databases, begun) = (context.new_databases.clone(), commands.begun());
+    let new_databases = context.new_databases.clone();
+    let begun = commands.begun();
     // Boxed, as it would be copied once more for its task.
     let write = Box::pin(run(Write {
         serving,

@@ -122,7 +122,8 @@ struct Cursor {
 impl Cursor {
     /// Sends `first` and all further responses, until the last one or until the client is gone.
     async fn forward(&self, first: WatchResponse, sender: &mpsc::Sender<Queued>) -> Result<(), ServiceError> {
-        let (mut first, mut silence) = (Some(first), Silence::default());
+        let mut first = Some(first);
+        let mut silence = Silence::default();
         while let Ok(room) = sender.reserve().await {
             let response = match first.take() {
                 Some(first) => first,

@@ -74,9 +74,10 @@ async fn typed<
 ) -> Result<R::Answer, ServiceError> {
     authorize(context, who, method, &request).await?;
     let joined = Joined::wait(context, metadata, who).await?;
-    let ((weight, bytes), deadline) = (request.weigh(), deadline(metadata, context.member.limits())?);
-    let (database, collection) =
-        (request.resource().database.to_owned(), request.resource().collection.to_owned());
+    let (weight, bytes) = request.weigh();
+    let deadline = deadline(metadata, context.member.limits())?;
+    let database = request.resource().database.to_owned();
+    let collection = request.resource().collection.to_owned();
     tenants::check_admitted(context, &database)?;
     tenants::await_opening(context, &database, &deadline).await?;
     let command = coffer_commands::spec_of(R::COMMAND).ok_or(ServiceError::Internal)?;
@@ -104,7 +105,9 @@ macro_rules! answer {
         let (metadata, extensions, message) = $request.into_parts();
         // Boxed: a call that was begun has kilobytes, and would be copied at each of the layers that it goes through.
         let call = Box::pin(async {
-            let ($metadata, $who, $message) = (&metadata, caller(&extensions)?, message);
+            let $metadata = &metadata;
+            let $who = caller(&extensions)?;
+            let $message = message;
             $run.await
         });
         answer(&$self.context, $method, &metadata, call).await

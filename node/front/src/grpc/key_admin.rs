@@ -64,7 +64,8 @@ impl KeyAdminService {
         let deadline = self.deadline(&request)?;
         let serving = self.keys.member.serving()?;
         let place = self.changes.enter(0, &deadline).await?;
-        let (keys, request) = (self.keys.clone(), request.into_inner().into());
+        let keys = self.keys.clone();
+        let request = request.into_inner().into();
         detached(async move {
             let _place = place;
             settings::change(&keys, &serving, request, &deadline).await
@@ -127,7 +128,8 @@ impl KeyAdmin for KeyAdminService {
     ) -> Result<Response<v1::DeferRotationResponse>, Status> {
         observed("DeferRotation", async {
             let deadline = self.deadline(&request)?;
-            let (serving, days) = (self.keys.member.serving()?, request.get_ref().days);
+            let serving = self.keys.member.serving()?;
+            let days = request.get_ref().days;
             let until = rotation::defer(&self.rotator, &serving, days, &deadline).await?;
             Ok(v1::DeferRotationResponse { until })
         })

@@ -177,7 +177,8 @@ impl Members for MembersService {
         if let Some(log) = self.member.log() {
             log.peer_memory().note_stopping(from, request.get_ref().incarnation);
         }
-        let (stopping, incarnation) = (self.member.is_stopping(), self.member.incarnation());
+        let stopping = self.member.is_stopping();
+        let incarnation = self.member.incarnation();
         Ok(Response::new(pb::StoppingResponse { stopping, incarnation }))
     }
 }

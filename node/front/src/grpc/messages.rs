@@ -52,7 +52,8 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (room, memory) = (self.room.clone(), self.memory.clone());
+        let room = self.room.clone();
+        let memory = self.memory.clone();
         let taken = Arc::new(Mutex::new(None));
         let consumer = Consumer::user(caller(request.extensions()).ok().and_then(|who| who.owner()));
         let request = request.map(|body| {

@@ -203,7 +203,8 @@ pub async fn list_databases(
 ) -> Result<ListDatabasesResponse, ServiceError> {
     let deadline = deadline(metadata, context.member.limits())?;
     let concern = concern(request.read_concern)?;
-    let (access, who) = (context.access.clone(), who.clone());
+    let access = context.access.clone();
+    let who = who.clone();
     run(context, &deadline, concern, "the databases were listed", move |serving| {
         let applied_index = applied_index(serving);
         let mut databases = all_databases(serving)?;

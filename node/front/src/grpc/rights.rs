@@ -63,7 +63,8 @@ pub async fn authorize(
     call: &'static str,
     request: &impl Touches,
 ) -> Result<(), ServiceError> {
-    let (access, on) = (&context.access, request.resource());
+    let access = &context.access;
+    let on = request.resource();
     if access.settings.is_open() {
         return Ok(());
     }

@@ -38,7 +38,8 @@ impl Joined {
         who: &Identity,
     ) -> Result<Self, ServiceError> {
         let Some(id) = named_in(metadata)? else { return Ok(Self(None)) };
-        let (id, deadline) = (of_user(who, &id), deadline(metadata, context.member.limits())?);
+        let id = of_user(who, &id);
+        let deadline = deadline(metadata, context.member.limits())?;
         let statement: Boxed<'_, _> = Box::pin(context.transactions.join(context, &id, &deadline));
         Ok(Self(Some(statement.await?)))
     }
@@ -93,7 +94,8 @@ impl TransactionsService {
         request: Request<Q>,
         run: Method<Q, T>,
     ) -> Result<Response<T>, Status> {
-        let (context, (metadata, extensions, message)) = (&self.context, request.into_parts());
+        let context = &self.context;
+        let (metadata, extensions, message) = request.into_parts();
         let call = async {
             run(context, caller(&extensions)?, deadline(&metadata, context.member.limits())?, message).await
         };
@@ -152,8 +154,8 @@ async fn begin(
     };
     let named = RetryToken::check(request.session)?
         .ok_or_else(|| Refusal::argument("a transaction needs a session"))?;
-    let (id, start) =
-        (of_user(who, &named), Start { isolation, session: *named.session(), ..Start::default() });
+    let id = of_user(who, &named);
+    let start = Start { isolation, session: *named.session(), ..Start::default() };
     let statement =
         context.transactions.start(context, &id, Client::in_transaction(who, &id), start, &deadline).await?;
     let transaction = format!("{:032x}-{}", u128::from_be_bytes(*named.session()), named.sequence());

@@ -60,7 +60,8 @@ pub fn get_more(cursor: i64, namespace: &str, batch_size: i64) -> Command {
 }
 
 fn command(database: &str, body: RawDocumentBuf, read_concern: ReadConcern) -> Command {
-    let (database, body) = (database.to_owned(), body.into_bytes().into());
+    let database = database.to_owned();
+    let body = body.into_bytes().into();
     Command { database, body, retry_token: None, transaction: None, read_concern }
 }
 
@@ -116,7 +117,8 @@ impl Batch {
 
     fn read(reply: &Bytes) -> Result<Self, bson::error::Error> {
         let fields = RawDocument::from_bytes(&reply[..])?.get_document("cursor")?;
-        let (cursor, namespace) = (fields.get_i64("id")?, fields.get_str("ns")?.to_owned());
+        let cursor = fields.get_i64("id")?;
+        let namespace = fields.get_str("ns")?.to_owned();
         let mut events = Vec::new();
         for event in fields.get_array("nextBatch").or_else(|_| fields.get_array("firstBatch"))? {
             events.extend(event?.as_document().map(|event| reply.slice_ref(event.as_bytes())));

@@ -33,8 +33,8 @@ pub async fn insert(
 ) -> Result<InsertResponse, ServiceError> {
     let InsertRequest { database, collection, documents, unordered, retry_token } = request;
     validate_namespace(&database, &collection)?;
-    let (bytes, unordered) =
-        (documents.iter().map(Bytes::len).sum(), unordered && scope.transaction().is_none());
+    let bytes = documents.iter().map(Bytes::len).sum();
+    let unordered = unordered && scope.transaction().is_none();
     let inserted = write(context, metadata, &scope, retry_token, bytes, move |mut write| async move {
         check_insert_size(&documents)?;
         let sent = documents.len();

@@ -164,7 +164,8 @@ impl<'a> Conversation<'a> {
         further: RawDocumentBuf,
         has_more: bool,
     ) -> io::Result<Responder> {
-        let (id, blocks) = (self.next_id(), responder.compresses() && reply.len() > INLINE_BYTES);
+        let id = self.next_id();
+        let blocks = responder.compresses() && reply.len() > INLINE_BYTES;
         if reply.len() > INLINE_BYTES
             && !has_more
             && let Ok(document) = RawDocument::from_bytes(&reply)
@@ -177,7 +178,8 @@ impl<'a> Conversation<'a> {
             return Ok(responder);
         }
         let encode = move || {
-            let (mut out, reply) = (Vec::new(), RawDocument::from_bytes(&reply).map_err(io::Error::other)?);
+            let mut out = Vec::new();
+            let reply = RawDocument::from_bytes(&reply).map_err(io::Error::other)?;
             let written = match has_more {
                 true => responder.write_more(&mut out, id, &[reply, &further]),
                 false => responder.write(&mut out, id, &[reply, &further]),

@@ -51,8 +51,8 @@ struct Attempt {
 
 impl Attempt {
     fn of(request: &Request, leads: bool) -> Self {
-        let (is_in_transaction, is_end) =
-            (argument(request, "autocommit").is_some(), has_trait(request.name(), Trait::EndsTransaction));
+        let is_in_transaction = argument(request, "autocommit").is_some();
+        let is_end = has_trait(request.name(), Trait::EndsTransaction);
         Self {
             is_statement: is_in_transaction && !is_end,
             is_end,
@@ -187,8 +187,8 @@ mod tests {
         let timed_out = || ServiceError::OutcomeUnknown(Uncertainty::Deadline);
         let interrupted = ServiceError::OutcomeUnknown(Uncertainty::Interrupted(LeaderHint::default()));
         let overloaded = ServiceError::Overloaded { queue: "writes", retry_after: Duration::ZERO };
-        let (statement, end) =
-            (Attempt { is_statement: true, ..retryable }, Attempt { is_end: true, ..retryable });
+        let statement = Attempt { is_statement: true, ..retryable };
+        let end = Attempt { is_end: true, ..retryable };
         let conflict = || ServiceError::Transaction(coffer_storage::transaction::write_conflict("").into());
         let locked = || ServiceError::from(Refusal::new(ErrorCode::TenantKeyUnavailable, ""));
         let both = &[RETRYABLE_WRITE, NO_WRITES][..];

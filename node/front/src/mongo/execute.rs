@@ -40,7 +40,8 @@ pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> R
     context.access.check_transport(&caller.identity.remote)?;
     // Drivers expect no limit but their `maxTimeMS`, and disconnect when they give up.
     let deadline = Deadline::after(context.member.limits().max_deadline);
-    let (mut first_failure, mut is_uncertain) = (None, false);
+    let mut first_failure = None;
+    let mut is_uncertain = false;
     loop {
         let error = tokio::select! {
             biased;

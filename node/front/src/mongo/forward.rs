@@ -51,8 +51,10 @@ async fn forward(
     request: &Request,
     hint: LeaderHint,
 ) -> Result<Reply, ServiceError> {
-    let (member, limits) = (&context.member, context.member.limits());
-    let (database, command) = (request.database.clone(), request.command.clone());
+    let member = &context.member;
+    let limits = context.member.limits();
+    let database = request.database.clone();
+    let command = request.command.clone();
     let message = ForwardRequest { database, command, login: caller.identity.forwarded() };
     let leader = hint
         .id

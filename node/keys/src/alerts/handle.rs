@@ -62,7 +62,8 @@ impl Alerts {
 
     /// Raises an alert of the replica set; only for the leader.
     pub fn raise_of_set(&self, kind: AlertKind, subject: &str, text: impl Into<String>) {
-        let (help, text) = (kind.help(), text.into());
+        let help = kind.help();
+        let text = text.into();
         self.take_in(NewAlert { kind, of_set: true, subject: subject.to_owned(), help, text });
     }
 

@@ -225,7 +225,8 @@ mod tests {
     }
 
     fn raise(book: &mut AlertBook, kind: AlertKind, of_set: bool, subject: &str, now_ms: i64) {
-        let (help, text) = (kind.help(), format!("{subject} at {now_ms}"));
+        let help = kind.help();
+        let text = format!("{subject} at {now_ms}");
         book.raise(NewAlert { kind, of_set, subject: subject.to_owned(), help, text }, now_ms);
     }
 
@@ -235,7 +236,8 @@ mod tests {
 
     #[test]
     fn records_follow_the_reports() {
-        let (mut one, mut two) = (AlertBook::new(1), AlertBook::new(2));
+        let mut one = AlertBook::new(1);
+        let mut two = AlertBook::new(2);
         let mut records = Records::default();
         raise(&mut one, AlertKind::OldCmkNeeded, true, "arn", 1);
         raise(&mut two, AlertKind::FailedOver, false, "eu-west-1", 2);

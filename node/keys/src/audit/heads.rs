@@ -143,7 +143,8 @@ mod tests {
     }
 
     fn report(member_id: u64, head: AuditHead) -> MemberKeysRecord {
-        let (audit_lines, audit_head) = (head.lines, head.hash.to_vec().into());
+        let audit_lines = head.lines;
+        let audit_head = head.hash.to_vec().into();
         MemberKeysRecord { member_id, audit_lines, audit_head, ..MemberKeysRecord::default() }
     }
 

@@ -32,14 +32,17 @@ impl KeyNews {
             KeyEvent::Verdict { region, verdict, code, request_id } => {
                 let region = region.to_string();
                 let from = self.replace(&region, verdict);
-                let (to, request) = ((*verdict).to_owned(), format!("request {request_id}"));
+                let to = (*verdict).to_owned();
+                let request = format!("request {request_id}");
                 let event =
                     AuditEvent::new(AuditAction::VerdictChanged { region, from, to, code: code.clone() });
                 if request_id.is_empty() { event } else { event.failed(&request) }
             }
             KeyEvent::RegionChanged { from, to } => {
                 let home = self.key.upgrade().and_then(|key| key.home());
-                let (is_home, from, to) = (home.as_ref() == Some(to), from.to_string(), to.to_string());
+                let is_home = home.as_ref() == Some(to);
+                let from = from.to_string();
+                let to = to.to_string();
                 AuditEvent::new(match is_home {
                     true => AuditAction::FailedBack { from, to },
                     false => AuditAction::FailedOver { from, to },

@@ -25,7 +25,8 @@ pub async fn begin(audit: &Audit, key: &Arc<KeyAccess>, dir: PathBuf) {
 
 /// The keys are available: log their events too.
 pub async fn listen(audit: &Audit, keyring: &Keyring) {
-    let (audit, keyring) = (audit.clone(), keyring.clone());
+    let audit = audit.clone();
+    let keyring = keyring.clone();
     audit.set_key(keyring.audit_key());
     // Events from before there was a listener are written immediately.
     if let Err(error) = tokio::task::spawn_blocking(move || keyring.set_audit(audit.sink())).await {
@@ -39,6 +40,7 @@ pub fn serve(member: &Arc<Member>, audit: &Audit) {
     if let Ok(serving) = member.serving() {
         audit.set_key(serving.keyring.audit_key());
     }
-    let (member, audit) = (member.clone(), audit.clone());
+    let member = member.clone();
+    let audit = audit.clone();
     tokio::spawn(async move { verify_at_start(&member, &audit).await });
 }

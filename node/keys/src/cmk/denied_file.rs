@@ -108,7 +108,8 @@ mod tests {
     #[test]
     fn a_denial_survives_until_access() {
         let dir = tempfile::tempdir().unwrap();
-        let (home, away) = (Region::parse("eu-central-1").unwrap(), Region::parse("eu-west-1").unwrap());
+        let home = Region::parse("eu-central-1").unwrap();
+        let away = Region::parse("eu-west-1").unwrap();
         let both: BTreeSet<_> = [home.clone(), away].into();
         let mut file = DeniedFile::open(dir.path());
         assert!(file.of(&key('0')).is_empty());

@@ -178,7 +178,8 @@ impl Watch {
     }
 
     fn carry_out(&mut self, decision: &Decision) {
-        let (key, watched) = (&self.keys.access, self.machine.key());
+        let key = &self.keys.access;
+        let watched = self.machine.key();
         key.remember_denials(&watched.cmk, &decision.denied);
         match (self.policy.max_unreachable, self.machine.home_is_cut()) {
             (None, _) | (_, Some(false)) => key.remember_silence(watched, None),
@@ -254,8 +255,8 @@ mod tests {
     /// A monitor that has not yet heard that a key of another Region wraps the master key, and that probes its old home.
     fn behind_a_move(dir: &TempDir) -> Watch {
         let TestCmk { admin, kms, arn, home, away } = TestCmk::in_dir(&dir.path().join("kms"));
-        let (cluster_id, member_id) =
-            (ClusterId::parse("6b1f0c7e-5d3a-4c7e-9a55-0d5f3b7a2c11").unwrap(), MemberId(1));
+        let cluster_id = ClusterId::parse("6b1f0c7e-5d3a-4c7e-9a55-0d5f3b7a2c11").unwrap();
+        let member_id = MemberId(1);
         let wrap = |cmk: KeyName| WrapInfo::planned(&cmk, cmk.region(), &cluster_id, member_id);
         let access = KeyAccess::with(&EncryptionSection::default(), member_id, Arc::new(kms));
         access.open_files(dir.path(), Policy::default().key_store);
@@ -300,7 +301,8 @@ mod tests {
     async fn a_late_answer_about_the_old_key_is_not_reported() {
         let dir = TempDir::new().unwrap();
         let mut watch = behind_a_move(&dir);
-        let (access, home) = (watch.keys.access.clone(), watch.machine.key().home().clone());
+        let access = watch.keys.access.clone();
+        let home = watch.machine.key().home().clone();
         for event in watch.changed(&access) {
             watch.decide(event);
         }

@@ -92,7 +92,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let arn = "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
         let key = KeyName::parse(arn).unwrap();
-        let (home, away) = (key.region().clone(), Region::parse("eu-west-1").unwrap());
+        let home = key.region().clone();
+        let away = Region::parse("eu-west-1").unwrap();
         let secs = Duration::from_secs;
         let mut file = SilentFile::open(dir.path());
         assert_eq!(file.lasts(&key, &home), secs(0));

@@ -13,7 +13,8 @@ use crate::Keys;
 
 /// Probes the standby key, after it has wrapped the master key if `wrap` shows that it hasn't.
 pub(super) async fn probe_standby(keys: Arc<Keys>, mut wrap: WrapInfo) -> ProbeOutcome {
-    let (access, place) = (&keys.access, Region::standby());
+    let access = &keys.access;
+    let place = Region::standby();
     let wanted =
         access.standby().filter(|wanted| wrap.standby_key().is_none_or(|own| own.is_same_key(wanted)));
     if let Some(standby) = wanted.as_ref().filter(|_| wrap.standby.is_none()) {

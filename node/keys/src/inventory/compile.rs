@@ -152,7 +152,8 @@ mod tests {
         let members = [(1, arn('2')), (2, arn('1')), (3, arn('2').replace("eu-central", "eu-west"))].into();
         let list = of_records(Some(&KeyName::parse(&arn('2')).unwrap()), &members, &backups);
         let found: Vec<_> = list.keys.iter().map(|key| (key.cmk_arn.clone(), key.opens.clone())).collect();
-        let (old, new) = (KeyUse::backups("/old", true, 1, 6), KeyUse::backups("/new", false, 2, 8));
+        let old = KeyUse::backups("/old", true, 1, 6);
+        let new = KeyUse::backups("/new", false, 2, 8);
         assert_eq!(
             found,
             [

@@ -16,7 +16,8 @@ pub(super) type Answer = Result<KeyDescription, KmsError>;
 pub(super) async fn describe(access: &KeyAccess, arn: &str) -> Answer {
     let arn =
         KeyName::parse(arn).map_err(|error| KmsError::from_code("InvalidArnException", error.to_string()))?;
-    let (config, region) = (access.config(), arn.region());
+    let config = access.config();
+    let region = arn.region();
     // Who names the endpoints doesn't expect calls to others.
     let is_elsewhere = arn.as_arn().is_some()
         && config.provider == Provider::Aws
@@ -114,7 +115,8 @@ mod tests {
         let alone = describe(&access, &home.to_string()).await;
         let alone = alone.map(|described| KeyDescription { state: KeyState::Disabled, ..described });
         let away = admin.replicate(&home, &Region::parse("us-east-1").unwrap()).unwrap();
-        let (home, away) = (home.to_string(), away.to_string());
+        let home = home.to_string();
+        let away = away.to_string();
         let mut list = KeyInventory::default();
         list.uses_mut(&home).push(KeyUse::members(vec![1]));
         enter(&mut list, &home, &describe(&access, &home).await, 1);

@@ -41,7 +41,8 @@ impl InventoryFile {
     }
 
     fn replace(&self, list: &KeyInventory) -> io::Result<()> {
-        let (disk, new) = (machine_disk(), self.path.with_extension("new"));
+        let disk = machine_disk();
+        let new = self.path.with_extension("new");
         disk.write_synced(&new, format!("{}\n", serde_json::to_string_pretty(list)?).as_bytes())?;
         disk.rename(&new, &self.path)?;
         self.path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))

@@ -37,7 +37,9 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
     let mut written = (keys.inventory.get().map(without_times), Instant::now());
     // When each replica is asked next; `None` while it is being asked.
     let mut due = HashMap::<String, Option<Instant>>::new();
-    let (mut asking, mut verdicts, mut compiled) = (FuturesUnordered::new(), Vec::new(), None);
+    let mut asking = FuturesUnordered::new();
+    let mut verdicts = Vec::new();
+    let mut compiled = None;
     loop {
         let now = Instant::now();
         let seen: Vec<_> = keys.kms_status().regions.iter().map(|region| region.verdict).collect();
@@ -51,8 +53,9 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
             for replica in &key.replicas {
                 if due.get(&replica.arn).is_none_or(|at| at.is_some_and(|at| at <= now)) {
                     due.insert(replica.arn.clone(), None);
-                    let (access, arn, is_former) =
-                        (keys.access.clone(), replica.arn.clone(), key.is_former());
+                    let access = keys.access.clone();
+                    let arn = replica.arn.clone();
+                    let is_former = key.is_former();
                     asking.push(async move { (now_ms(), describe(&access, &arn).await, arn, is_former) });
                 }
             }
@@ -91,7 +94,9 @@ async fn update(keys: &Arc<Keys>, compiled: &mut Option<((u64, u64), Instant)>, 
     let shared = keys.clone();
     // It fails only in a member that stops.
     let Ok(Ok(mut new)) = spawn_blocking(move || compile(&shared, &serving)).await else { return };
-    let (watched, cmk, regions) = (keys.access.watched(), keys.access.cmk(), keys.access.regions());
+    let watched = keys.access.watched();
+    let cmk = keys.access.cmk();
+    let regions = keys.access.regions();
     let mut list = keys.inventory.list();
     list.iter().for_each(|older| new.inherit(older));
     watched.iter().for_each(|key| mark_configured(&mut new, &key.cmk, &key.regions));

@@ -62,7 +62,8 @@ pub async fn do_key_work(
     serving: &Arc<Serving>,
     order: KeyWorkOrder,
 ) -> KeyWorkResult {
-    let (rotator, serving) = (rotator.clone(), serving.clone());
+    let rotator = rotator.clone();
+    let serving = serving.clone();
     let task = tokio::spawn(async move {
         let term = order.term;
         let done = work(&rotator, &serving, order).await;
@@ -89,7 +90,8 @@ async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) ->
     // What Raft heard counts too.
     worker.note_term(serving.term());
     let turn = worker.begin(order.term)?;
-    let (settings, deadline) = (order.settings.unwrap_or_default(), Instant::now() + WORK_LIMIT);
+    let settings = order.settings.unwrap_or_default();
+    let deadline = Instant::now() + WORK_LIMIT;
     wait_for_settings(keys, settings.version, deadline).await?;
     if keys.access.denial_pending() {
         return Err(WorkRefused::new(

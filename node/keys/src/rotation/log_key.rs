@@ -41,7 +41,8 @@ mod tests {
     #[test]
     fn it_is_due_until_it_is_made_whatever_the_clock_says() {
         let key = LogKey::default();
-        let (old, new) = (KeyVersion::FIRST, KeyVersion(2));
+        let old = KeyVersion::FIRST;
+        let new = KeyVersion(2);
         // Left by an earlier process.
         assert!(key.is_due(old, true) && !key.is_due(old, false));
         key.failed(old);

@@ -73,7 +73,8 @@ pub(super) async fn observe(
     let before = serving.term();
     linearize(&serving.raft, &Deadline::after(LEADER_LIMIT)).await?;
     let raft = serving.view();
-    let (leader, term) = (raft.id(), raft.term());
+    let leader = raft.id();
+    let term = raft.term();
     // A term that starts in between belongs to another leader: an order must not contain it.
     if term != before || !raft.is_leader() {
         return Err(ServiceError::NotLeader(LeaderHint::default()).into());

@@ -46,7 +46,8 @@ pub(super) async fn report(
         rotator.keys.access.rewrapped(wrap);
     }
     let mut keys = of_keyring(rotator, &serving.keyring);
-    let (engine, asked) = (serving.engine.clone(), request.databases.clone());
+    let engine = serving.engine.clone();
+    let asked = request.databases.clone();
     // Before the tombstones, which then include that drop.
     keys.last_drop_index = Some(engine.keys().last_drop_index());
     // Progress is read from the headers of files.

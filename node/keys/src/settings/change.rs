@@ -167,7 +167,8 @@ mod tests {
     fn a_standby_key_stays_until_it_is_removed_or_becomes_the_customer_key() {
         let standby = |key: &str| Change::SetStandby(v1::SetStandby { key: key.to_owned() });
         let with = changed(&parsed(), &standby("kmip://hsm/1"));
-        let (name, record) = (with.standby().unwrap().to_string(), with.to_record());
+        let name = with.standby().unwrap().to_string();
+        let record = with.to_record();
         assert!(concerns_kms(&parsed().to_record(), &record));
         assert_eq!(changed(&with, &set_cmk(SINGLE, &[])).standby(), with.standby());
         assert_eq!(replace_access(&record, &access_of(&record), 9000).unwrap(), with);

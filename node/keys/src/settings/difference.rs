@@ -18,7 +18,8 @@ pub(super) fn difference(before: &SettingsRecord, after: &SettingsRecord) -> Str
     changed(before.external_id != after.external_id, "ExternalId".to_owned());
     let private = after.require_private_network;
     changed(before.require_private_network != private, format!("require_private_network {private}"));
-    let (tenant, client) = (&after.azure_tenant_id, &after.azure_client_id);
+    let tenant = &after.azure_tenant_id;
+    let client = &after.azure_client_id;
     changed(
         (&before.azure_tenant_id, &before.azure_client_id) != (tenant, client),
         format!("Azure identity {client} in {tenant}"),

@@ -27,7 +27,8 @@ pub struct Finding {
 impl Finding {
     /// Something that is wrong.
     pub fn error(help_code: &str, problem: impl Into<String>) -> Self {
-        let (region, error_code) = (String::new(), String::new());
+        let region = String::new();
+        let error_code = String::new();
         Self {
             region,
             help_code: help_code.to_owned(),

@@ -192,7 +192,8 @@ async fn request_masters(serving: &Serving, current: &SettingsRecord, next: &Key
     if current.cmk().is_same_key(next.cmk()) {
         return;
     }
-    let (old, new) = (current.cmk(), next.cmk());
+    let old = current.cmk();
+    let new = next.cmk();
     if let Err(error) = store::request_masters(&serving.engine, &serving.raft, old, new, now_ms()).await {
         tracing::warn!(%error, %old, "can't record that members still depend on the replaced key");
     }

@@ -48,7 +48,8 @@ impl MaintenanceWindow {
     /// Whether the window is open at this moment, milliseconds since 1970 in UTC.
     pub fn contains(&self, at_ms: i64) -> bool {
         let minutes = at_ms.div_euclid(MINUTE_MS);
-        let (day, minute) = (minutes.div_euclid(DAY_MINUTES), minutes.rem_euclid(DAY_MINUTES));
+        let day = minutes.div_euclid(DAY_MINUTES);
+        let minute = minutes.rem_euclid(DAY_MINUTES);
         let (begins, ends) = self.span();
         // A window that started the day before is 24 hours older.
         (self.has_day(day) && (begins..ends).contains(&minute))

@@ -50,7 +50,8 @@ pub async fn set_key(
             format!("its key has {} versions, the limit: move its data to a new tenant", old.key_version);
         return Err(Refusal::not_now(why).into());
     }
-    let (mut new, began_ms) = (old.clone(), now_ms());
+    let mut new = old.clone();
+    let began_ms = now_ms();
     let login = request.login.unwrap_or_default();
     if !request.link_digest.is_empty() {
         check::by_link(&old, &request.link_digest, &login, began_ms)?;
@@ -271,7 +272,8 @@ pub(super) async fn settled(
     name: &str,
     since_ms: i64,
 ) -> Result<Tenant, ServiceError> {
-    let (until, own) = (Instant::now() + PROBES_LIMIT, keys.member.identity().member_id.0);
+    let until = Instant::now() + PROBES_LIMIT;
+    let own = keys.member.identity().member_id.0;
     loop {
         let tenant = list(keys, serving, name).await?.pop().ok_or_else(no_tenant)?;
         let waits = tenant.members.iter().any(|member| {

@@ -123,7 +123,8 @@ pub(super) fn key(key: &str, login: &TenantLogin) -> Result<String, Refusal> {
         ("a directory", &login.azure_tenant_id, Service::Azure),
     ] {
         if !text.is_empty() && service != key.service() {
-            let (of, own) = (service.title(), key.service().title());
+            let of = service.title();
+            let own = key.service().title();
             return Err(Refusal::argument(format!(
                 "{what} is for keys in {of}, but this one is in {own}: leave it out"
             )));
@@ -234,10 +235,8 @@ mod tests {
 
     #[test]
     fn a_login_must_fit_the_service_of_its_key() {
-        let (aws, vault) = (
-            "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab",
-            "vault://vault.example.com:8200/transit/acme",
-        );
+        let aws = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
+        let vault = "vault://vault.example.com:8200/transit/acme";
         let role = |role: &str| TenantLogin { vault_role: role.to_owned(), ..TenantLogin::default() };
         let mount = TenantLogin { vault_login_mount: "../sys".to_owned(), ..role("coffer") };
         let user = TenantLogin { aws_role_arn: "arn:aws:iam::111122223333:user/a".to_owned(), ..role("") };

@@ -76,7 +76,8 @@ impl Monitor {
 
     /// Runs until the key is evicted. `place` is that of its first probe. Unlocking waits for its turn in `unlocks`, and delays no probe.
     pub(super) async fn run(mut self, place: OwnedSemaphorePermit, unlocks: Arc<UnlockQueue>) {
-        let (tenant, engine) = (self.tenant.clone(), self.serving.engine.clone());
+        let tenant = self.tenant.clone();
+        let engine = self.serving.engine.clone();
         let probed = Notify::new();
         let leave_place = async {
             drop(timeout(PLACE_TIMEOUT, probed.notified()).await);
@@ -120,7 +121,8 @@ impl Monitor {
     }
 
     async fn evict(&self) -> bool {
-        let (engine, id) = (self.serving.engine.clone(), self.tenant.id);
+        let engine = self.serving.engine.clone();
+        let id = self.tenant.id;
         let Some(since) = std::time::Instant::now().checked_sub(self.policy.interval) else { return false };
         spawn_blocking(move || engine.tenants().evict(id, since)).await.unwrap_or(false)
     }
@@ -284,7 +286,8 @@ impl Monitor {
         self.tenant.status.lock().lingered.get_or_insert(0);
         // First, because a disk that hangs would keep the engine from announcing anything.
         self.request_review();
-        let (engine, id) = (self.serving.engine.clone(), self.tenant.id);
+        let engine = self.serving.engine.clone();
+        let id = self.tenant.id;
         drop(spawn_blocking(move || engine.tenants().lock(id, refusal)).await);
     }
 

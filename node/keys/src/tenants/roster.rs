@@ -147,7 +147,8 @@ impl<'a> Roster<'a> {
             return;
         }
         self.evicted = Instant::now();
-        let (tenants, mut unused) = (self.serving.engine.tenants(), self.keys.tenants.all());
+        let tenants = self.serving.engine.tenants();
+        let mut unused = self.keys.tenants.all();
         unused.retain(|tenant| !tenants.is_in_use(tenant.id) && !tenant.record.lock().0.is_converting);
         unused.sort_by_cached_key(|tenant| tenants.last_wanted(tenant.id));
         let is_old =

@@ -74,7 +74,8 @@ async fn send(
             stored.is_some_and(|old| old.had_attached_wrap || (!old.is_wrap_detached && old.key_version > 0));
         tenant.is_wrap_detached = true;
     }
-    let (kind, value) = (SystemKind::Tenant.number(), tenant.encode_to_vec());
+    let kind = SystemKind::Tenant.number();
+    let value = tenant.encode_to_vec();
     system_records::put(&serving.raft, kind, &tenant.name, expect, value, RAFT_LIMIT).await
 }
 
@@ -109,7 +110,8 @@ pub async fn edit(
 /// # Errors
 /// It has changed, or this member doesn't lead.
 pub async fn delete(serving: &Serving, name: &str, revision: u64) -> Result<(), ServiceError> {
-    let (kind, expect) = (SystemKind::Tenant.number(), Expect::Revision(revision));
+    let kind = SystemKind::Tenant.number();
+    let expect = Expect::Revision(revision);
     Ok(system_records::remove(&serving.raft, kind, name, expect, RAFT_LIMIT).await.map(drop)?)
 }
 

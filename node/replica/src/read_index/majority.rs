@@ -59,7 +59,8 @@ impl Majority {
         self.round += 1;
         self.voters.sort_by_key(|voter| voter.follows != Some(true));
         self.voters.iter_mut().for_each(|voter| voter.follows = None);
-        let (began, mut is_late) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut is_late = false;
         self.timer.as_mut().reset(began + HEDGE_DELAY);
         poll_fn(|cx| {
             loop {
@@ -79,7 +80,8 @@ impl Majority {
 
     fn poll_voters(&mut self, leader: LeaderId, asks_all: bool, cx: &mut Context<'_>) -> Poll<bool> {
         let needed = self.voters.len().div_ceil(2);
-        let (mut following, mut awaited) = (0, 0);
+        let mut following = 0;
+        let mut awaited = 0;
         for voter in &mut self.voters {
             if following + awaited >= needed && !asks_all {
                 break;

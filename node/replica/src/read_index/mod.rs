@@ -58,7 +58,8 @@ struct Leadership {
 impl Leadership {
     /// `None` also while the voters change.
     fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
-        let (leader, committed) = (state.vote_ref().leader_id, *state.local_committed()?);
+        let leader = state.vote_ref().leader_id;
+        let committed = *state.local_committed()?;
         let membership = state.membership_state.effective();
         let is_plain =
             matches!(&membership.get_joint_config()[..], [voters] if voters.contains(&leader.voted_for));

@@ -216,8 +216,8 @@ impl Sequencers {
 
     /// Whether Raft would take a proposal of `term`, as far as its metrics show.
     fn can_propose(&self, term: u64) -> bool {
-        let (metrics, lease) =
-            (self.raft.metrics(), Duration::from_millis(self.raft.config().election_timeout_max));
+        let metrics = self.raft.metrics();
+        let lease = Duration::from_millis(self.raft.config().election_timeout_max);
         let metrics = metrics.borrow_watched();
         leads(&metrics)
             && metrics.current_term == term
@@ -309,7 +309,9 @@ impl Task {
     /// Takes waiting jobs until one is blocked or wants the sequencer, or the time of a step is over. Those that
     /// `can_be_long` end at their deadlines.
     fn evaluate(&mut self, can_be_long: bool) -> Vec<(Job, Option<Result<Step, StorageError>>)> {
-        let (engine, begun, mut steps) = (&self.shared.engine, Instant::now(), Vec::new());
+        let engine = &self.shared.engine;
+        let begun = Instant::now();
+        let mut steps = Vec::new();
         while (steps.is_empty() || begun.elapsed() < LONGEST_STEP)
             && let Some(mut job) = self.waiting.pop_front_if(|job| match &job.work {
                 // Also if its caller has gone: `is_short` has not looked beyond it.
@@ -326,7 +328,8 @@ impl Task {
                 }
                 _ if job.caller.is_closed() => continue,
                 Work::Write(request, deadline) => {
-                    let (sequencer, waiting) = (&mut self.sequencer, &mut self.waiting);
+                    let sequencer = &mut self.sequencer;
+                    let waiting = &mut self.waiting;
                     let mut sequence =
                         || joining::sequence(sequencer, engine, request, waiting, &mut job.joined);
                     if can_be_long {
@@ -360,7 +363,8 @@ impl Task {
 
     /// Waits until the sequencer is back. All earlier proposals are with Raft.
     async fn lend(&mut self, job: Job) {
-        let ((lender, back), database) = (oneshot::channel(), self.database);
+        let (lender, back) = oneshot::channel();
+        let database = self.database;
         let sequencer = std::mem::replace(&mut self.sequencer, Sequencer::new(database));
         let loan = Loan { sequencer, database, in_flight: self.in_flight.clone(), lender: Some(lender) };
         drop(job.caller.send(Ok(Sequenced::Lent(Box::new(loan)))));

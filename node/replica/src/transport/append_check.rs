@@ -76,7 +76,8 @@ impl AppendCheck {
         let (mut expected, mut least_term) =
             request.prev_log_id.map_or((0, 0), |prev| (prev.index.saturating_add(1), *prev.leader_id));
         for entry in &request.entries {
-            let (index, term) = (entry.log_id.index, *entry.log_id.leader_id);
+            let index = entry.log_id.index;
+            let term = *entry.log_id.leader_id;
             if index != expected {
                 return Err(AppendFault::Gap { expected, found: index });
             }

@@ -84,7 +84,8 @@ enum Phase {
 
 fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item = Answer> + Send + 'static {
     stream::unfold(Phase::Heartbeats(input), move |phase| {
-        let (member, raft) = (member.clone(), raft.clone());
+        let member = member.clone();
+        let raft = raft.clone();
         async move {
             let mut answers = match phase {
                 Phase::Heartbeats(mut input) => {
@@ -121,7 +122,8 @@ fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item
 /// not to vote for others for a while, under a vote that is on stable storage. Since the answer contains `prev_log_id`,
 /// that must be durable too; otherwise it is sent after the flush.
 async fn heartbeat(member: &Member, raft: &Raft, request: AppendEntriesRequest<TypeConfig>) -> Answer {
-    let (vote, prev) = (request.vote, request.prev_log_id);
+    let vote = request.vote;
+    let prev = request.prev_log_id;
     let mut appended = pin!(raft.append_entries(request));
     let (tell, told) = oneshot::channel();
     // Raft processes messages in order, so this one returns the result of the heartbeat.

@@ -188,8 +188,8 @@ mod tests {
 
     #[test]
     fn a_known_key_vouches_for_its_successor_and_a_member_for_others() {
-        let (mut known, members) =
-            (KnownKeys::new(key(1, 1), keys(&[key(2, 1), key(9, 1)], false)), [2, 3].into());
+        let mut known = KnownKeys::new(key(1, 1), keys(&[key(2, 1), key(9, 1)], false));
+        let members = [2, 3].into();
         let before = known.clone();
         known.learn(2, &keys(&[key(2, 2), key(4, 1)], true), &[public(2, 2)], &members);
         known.learn(9, &keys(&[key(2, 2), key(4, 1)], true), &[public(9, 1)], &members);

@@ -135,7 +135,8 @@ impl PeerTrust {
 
     /// This member's signed statement; `None` without TLS, or until [`Self::start`].
     pub fn introduction(&self) -> Option<Introduction> {
-        let ((tls, _), own) = (self.tls.get()?, self.own()?);
+        let (tls, _) = self.tls.get()?;
+        let own = self.own()?;
         let statement = self.known.borrow().statement().encode_to_vec();
         let proof = tls.prove(&self.signed(own.member_id, &statement));
         Some(Introduction { statement: statement.into(), proof: proof.into(), ..Introduction::default() })
@@ -168,7 +169,8 @@ impl PeerTrust {
 
     /// How to connect to `peer`; `None` without TLS.
     pub(crate) fn dial(self: &Arc<Self>, peer: u64, showing: Showing) -> Option<ToPeer> {
-        let (dial, trust) = (self.tls.get().filter(|(_, calls)| *calls)?.0.to_peer(peer), self.clone());
+        let dial = self.tls.get().filter(|(_, calls)| *calls)?.0.to_peer(peer);
+        let trust = self.clone();
         Some(dial.requiring(move |peer| match showing {
             Showing::Certificate => Ok(()),
             Showing::AnyKey if peer.keys.as_ref().is_some_and(|keys| !keys.is_empty()) => Ok(()),

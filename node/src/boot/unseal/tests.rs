@@ -61,7 +61,8 @@ impl Scene {
         let dir = tempfile::tempdir().unwrap();
         let TestCmk { admin, kms, arn: cmk, home, away } = TestCmk::in_dir(&dir.path().join("kms"));
         let calls = Arc::new(Calls::default());
-        let (counted, at_home) = (Arc::clone(&calls), home.clone());
+        let counted = Arc::clone(&calls);
+        let at_home = home.clone();
         let kms: Arc<dyn Kms> = Arc::new(KmsDouble::new(&kms, move |call, region: &Region| {
             if matches!(call, KmsCall::Encrypt | KmsCall::Decrypt) {
                 let calls = if *region == at_home { &counted.home } else { &counted.away };
@@ -292,7 +293,8 @@ async fn a_standby_key_from_the_disk_is_used_only_when_it_is_confirmed() {
     keyring.wrap_for_standby(scene.kms.as_ref(), &standby).await.unwrap();
     drop(keyring);
     scene.admin.outage(scene.home()).unwrap();
-    let (restarted, before) = (scene.with_regions(&[scene.home()]), scene.calls.away.load(Ordering::SeqCst));
+    let restarted = scene.with_regions(&[scene.home()]);
+    let before = scene.calls.away.load(Ordering::SeqCst);
     let asking = {
         let unseal = restarted.clone();
         tokio::spawn(async move { unseal.until_unsealed(true).await })

@@ -42,8 +42,8 @@ async fn restore(wire: &mut SecureWire, users: &[Document], merge: Document) -> 
 async fn only_backups_and_administrators_read_the_keys_of_passwords() {
     let secured = Secured::start(1).await;
     secured.user("owner", &["projectOwner"]).await;
-    let (mut backup, mut restorer) =
-        (secured.user("b", &["backup"]).await, secured.user("r", &["restore"]).await);
+    let mut backup = secured.user("b", &["backup"]).await;
+    let mut restorer = secured.user("r", &["restore"]).await;
     assert_eq!([names(&mut backup).await, names(&mut restorer).await], ["b(backup) r(restore)", ""]);
     let mut admin = secured.user("a", &["restore", "userAdminAnyDatabase"]).await;
     assert_eq!(names(&mut admin).await, "a(restore userAdminAnyDatabase) r(restore)");
@@ -57,9 +57,10 @@ async fn only_backups_and_administrators_read_the_keys_of_passwords() {
 async fn a_restore_grants_only_what_its_user_could_and_never_the_key() {
     let secured = Secured::start(1).await;
     secured.user("owner", &["projectOwner"]).await;
-    let (mut root, mut admin) =
-        (secured.user("root", &["root"]).await, secured.user("admin", &["userAdminAnyDatabase"]).await);
-    let (model, before) = (dump(&mut root).await.remove(0), names(&mut root).await);
+    let mut root = secured.user("root", &["root"]).await;
+    let mut admin = secured.user("admin", &["userAdminAnyDatabase"]).await;
+    let model = dump(&mut root).await.remove(0);
+    let before = names(&mut root).await;
     let users = [
         like(&model, "ada", granted(&["read"])),
         like(&model, "eve", granted(&["projectOwner", "root"])),

@@ -16,7 +16,8 @@ use crate::tests::mongo::Wire;
 async fn a_stranger_gets_small_messages_and_little_time() {
     let settings = AccessSettings { login_limit: Duration::from_secs(2), ..AccessSettings::default() };
     let secured = Secured::start_with(1, settings).await;
-    let (mut user, leader) = (secured.user("ada", &[]).await, secured.set.leader().await);
+    let mut user = secured.user("ada", &[]).await;
+    let leader = secured.set.leader().await;
     let ping = |kib: usize| doc! { "ping": 1, "comment": "x".repeat(kib << 10) };
     let mut stranger = secured.visitor(leader, None).wire().await.unwrap();
     stranger.ok(ping(63)).await;
@@ -34,7 +35,8 @@ async fn a_stranger_gets_small_messages_and_little_time() {
 async fn strangers_displace_only_each_other() {
     let secured = Secured::start(1).await;
     secured.user("ada", &[]).await;
-    let (leader, listener) = (secured.set.leader().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let leader = secured.set.leader().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     server::spawn(
         leader.commands.clone(),
@@ -47,7 +49,9 @@ async fn strangers_displace_only_each_other() {
     let visitor = || {
         Visitor::new(&address, ClientTls { ca: Some(secured.certs.path().join(CA_FILE)), certificate: None })
     };
-    let (flooder, mut strangers, mut users) = (visitor(), Vec::new(), Vec::new());
+    let flooder = visitor();
+    let mut strangers = Vec::new();
+    let mut users = Vec::new();
     for _ in 0..5 {
         let mut user = visitor().wire().await.unwrap();
         assert_eq!(user.scram("ada", PASSWORD).await, 0);
@@ -82,7 +86,8 @@ async fn guesses_reveal_no_names_are_delayed_and_lock_nobody_out() {
         salts.dedup();
         assert!(matches!(&salts[..], [salt] if &salt[40..] == ",i=15000"), "{salts:?}");
 
-        let (leader, start) = (secured.set.leader().await, Instant::now());
+        let leader = secured.set.leader().await;
+        let start = Instant::now();
         let mut guesser = secured.visitor(leader, None).wire().await.unwrap();
         assert_eq!([guesser.scram(name, "a").await, guesser.scram(name, "b").await], [18, 18]);
         assert!(start.elapsed() >= Duration::from_secs(1));

@@ -38,7 +38,8 @@ fn paths() -> Vec<String> {
     let mut paths = standard.map(|call| format!("/grpc.{call}")).to_vec();
     for package in ["coffer.v1", "coffer.internal.v1"] {
         for file in repository().join("proto/proto").join(package.replace('.', "/")).read_dir().unwrap() {
-            let (text, mut service) = (std::fs::read_to_string(file.unwrap().path()).unwrap(), "");
+            let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+            let mut service = "";
             for line in text.lines() {
                 match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
                     ["service", name, ..] => service = name,
@@ -83,7 +84,8 @@ async fn over_wire(visitor: Visitor, login: Option<(&str, &str)>, x509: bool) ->
 }
 
 async fn over_grpc(visitor: Visitor, login: Option<(&str, &str)>) -> Calls {
-    let (grpc, mut passed) = (visitor.grpc(login), Calls::new());
+    let grpc = visitor.grpc(login);
+    let mut passed = Calls::new();
     // Every connection may ask for the status, so TLS has refused this one. Each further call would repeat that.
     if !grpc.passes("/coffer.v1.Admin/Status", ()).await {
         return passed;
@@ -110,7 +112,8 @@ async fn over_grpc(visitor: Visitor, login: Option<(&str, &str)>) -> Calls {
 
 /// Names the groups that `passed` contains whole, and whatever else it contains.
 fn describe(passed: &Calls, groups: &[(&str, Calls)]) -> String {
-    let (mut rest, mut words) = (passed.clone(), Vec::new());
+    let mut rest = passed.clone();
+    let mut words = Vec::new();
     for (name, group) in groups.iter().filter(|(_, group)| !group.is_empty() && group.is_subset(passed)) {
         rest = &rest - group;
         words.push((*name).to_owned());
@@ -124,8 +127,8 @@ async fn enroll(secured: &Secured, other_ca: &Authority, role: &str) -> [(&'stat
     secured.user(role, &[role]).await;
     let create = doc! { "createUser": format!("CN={role}"), "roles": granted(&[role]), "$db": "$external" };
     secured.operator().await.ok(create).await;
-    let (holder, expired) =
-        (Holder::Client(role.to_owned()), secured.certs.path().join(format!("{role}.expired")));
+    let holder = Holder::Client(role.to_owned());
+    let expired = secured.certs.path().join(format!("{role}.expired"));
     let issued = secured.authority.issue(&holder, Some(SystemTime::now() - Duration::from_secs(60))).unwrap();
     std::fs::rename(issued, &expired).unwrap();
     [
@@ -150,7 +153,8 @@ fn every_call_has_one_right() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_passes_is_what_the_manual_says() {
-    let (mut secured, elsewhere) = (Secured::start(1).await, tempfile::tempdir().unwrap());
+    let mut secured = Secured::start(1).await;
+    let elsewhere = tempfile::tempdir().unwrap();
     let [with_key, without_key] = secured.join(2).await;
     let other_ca = Authority::create(elsewhere.path(), &secured.set.cluster.to_string()).unwrap();
     let visitor = |certificate| secured.visitor(&secured.set.members[0], certificate);

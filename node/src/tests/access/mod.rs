@@ -38,7 +38,8 @@ impl Secured {
     }
 
     async fn start_with(members: u64, settings: AccessSettings) -> Self {
-        let (mut set, certs) = (ReplicaSet::new(limits(), 1 << 30, false), TempDir::new().unwrap());
+        let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+        let certs = TempDir::new().unwrap();
         let authority = Authority::create(certs.path(), set.cluster.as_str()).unwrap();
         authority.issue(&Holder::Client("operator".to_owned()), None).unwrap();
         for id in 1..=members {

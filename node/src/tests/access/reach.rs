@@ -20,7 +20,8 @@ fn with(mut command: Document, more: Document) -> Document {
 async fn each_batch_needs_all_rights_that_its_cursor_has_used() {
     let secured = Secured::start(1).await;
     let (mut root, mut ada) = with_clerk(&secured, &[]).await;
-    let (own, unread) = (on("rows", &["find"]), doc! { "cursor": { "batchSize": 0 } });
+    let own = on("rows", &["find"]);
+    let unread = doc! { "cursor": { "batchSize": 0 } };
     let many: Vec<_> = (0..20).map(|number| doc! { "$unionWith": format!("other{number}") }).collect();
     let nested = doc! { "$lookup": { "from": "rows", "as": "a", "pipeline": [{ "$unionWith": "secret" }] } };
     let names = doc! { "listCollections": 1, "nameOnly": true, "authorizedCollections": true };
@@ -50,11 +51,10 @@ async fn metadata_shows_no_field_that_a_view_hides() {
         doc! { "key": { "home": "2d" }, "name": "home" },
     ];
     root.ok(doc! { "createIndexes": "staff", "indexes": indexes.to_vec() }).await;
-    let (hide, meta) = (doc! { "$project": { "a": 1 } }, |kind: &str| doc! { "k": { "$meta": kind } });
-    let (key, near) = (
-        doc! { "$project": meta("indexKey") },
-        doc! { "$geoNear": { "near": [0, 0], "distanceField": "d" } },
-    );
+    let hide = doc! { "$project": { "a": 1 } };
+    let meta = |kind: &str| doc! { "k": { "$meta": kind } };
+    let key = doc! { "$project": meta("indexKey") };
+    let near = doc! { "$geoNear": { "near": [0, 0], "distanceField": "d" } };
     let find_key = [doc! { "$match": { "a": 1 } }, key.clone()];
     for (name, source, stages) in [
         ("public", "staff", vec![hide.clone()]),
@@ -87,7 +87,8 @@ async fn statistics_and_explain_need_the_right_of_what_they_stand_for() {
     let secured = Secured::start(1).await;
     let (mut root, mut ada) = with_clerk(&secured, &[]).await;
     let grpc = secured.visitor(secured.set.leader().await, None).grpc(Some(("ada", PASSWORD)));
-    let (indexes, find) = (doc! { "$indexStats": {} }, on("", &["find", "createCollection"]));
+    let indexes = doc! { "$indexStats": {} };
+    let find = on("", &["find", "createCollection"]);
     let joined = |stage: &Document| doc! { "$lookup": { "from": "rows", "as": "a", "pipeline": [stage] } };
     let explain = |command: Document| doc! { "explain": command };
     for (command, action) in [
@@ -171,7 +172,8 @@ async fn a_user_without_roles_sees_its_own_commands_and_no_names() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everybody_can_end_their_own_commands_only() {
     let secured = Secured::start(1).await;
-    let (mut ada, mut bob) = (secured.user("ada", &["read"]).await, secured.user("bob", &["read"]).await);
+    let mut ada = secured.user("ada", &["read"]).await;
+    let mut bob = secured.user("bob", &["read"]).await;
     let mut waiting = secured.login(secured.set.leader().await, "ada").await;
     let stream = batch(&waiting.ok(pipeline("rows", &[doc! { "$changeStream": {} }])).await).1;
     let kill = async {

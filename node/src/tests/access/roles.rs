@@ -18,7 +18,8 @@ pub fn set_privileges(privileges: &[Document]) -> Document {
 
 /// The connections of a root, and of `ada` with the role `clerk`.
 pub async fn with_clerk(secured: &Secured, privileges: &[Document]) -> (SecureWire, SecureWire) {
-    let (mut root, ada) = (secured.user("root", &["root"]).await, secured.user("ada", &[]).await);
+    let mut root = secured.user("root", &["root"]).await;
+    let ada = secured.user("ada", &[]).await;
     root.ok(doc! { "createRole": "clerk", "privileges": privileges, "roles": [], "$db": "admin" }).await;
     root.ok(doc! { "grantRolesToUser": "ada", "roles": ["clerk"], "$db": "admin" }).await;
     for name in ["rows", "secret"] {
@@ -124,7 +125,8 @@ async fn a_privilege_on_one_collection_opens_no_other() {
         ] {
             assert_eq!(ada.code(command.clone()).await, code, "{command}");
         }
-        let (database, collection) = ("shop".to_owned(), "rows".to_owned());
+        let database = "shop".to_owned();
+        let collection = "rows".to_owned();
         let update = UpdateRequest {
             database: database.clone(),
             collection: collection.clone(),
@@ -205,12 +207,10 @@ async fn no_role_reaches_further_than_its_author_or_outlives_its_drop() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_must_meet_the_restrictions_of_its_user_and_of_each_role() {
     let secured = Secured::start(1).await;
-    let ((mut root, mut ada), leader) =
-        (with_clerk(&secured, &[on("rows", &["find"])]).await, secured.set.leader().await);
-    let (here, elsewhere) = (
-        doc! { "clientSource": ["::1", "127.1.0.0/16"], "serverAddress": ["127.0.0.0/8"] },
-        doc! { "serverAddress": ["192.0.2.1"] },
-    );
+    let (mut root, mut ada) = with_clerk(&secured, &[on("rows", &["find"])]).await;
+    let leader = secured.set.leader().await;
+    let here = doc! { "clientSource": ["::1", "127.1.0.0/16"], "serverAddress": ["127.0.0.0/8"] };
+    let elsewhere = doc! { "serverAddress": ["192.0.2.1"] };
     for (of_user, of_role, is_admitted) in [
         (vec![&elsewhere, &here], vec![], true),
         (vec![&here], vec![&elsewhere], false),
@@ -261,8 +261,8 @@ async fn sha_1_is_off_unless_it_is_turned_on() {
 async fn a_profile_names_other_users_only_to_administrators_and_has_no_passwords() {
     let secured = Secured::start(1).await;
     let (mut root, mut ada) = with_clerk(&secured, &[on("rows", &["find"])]).await;
-    let (mut reader, mut watcher) =
-        (secured.user("reader", &["read"]).await, secured.user("watcher", &["monitor"]).await);
+    let mut reader = secured.user("reader", &["read"]).await;
+    let mut watcher = secured.user("watcher", &["monitor"]).await;
     root.ok(doc! { "profile": 2 }).await;
     root.ok(doc! { "find": "secret" }).await;
     root.ok(doc! { "createUser": "bob", "pwd": PASSWORD, "roles": [] }).await;

@@ -12,8 +12,8 @@ fn role(name: &str, privileges: &[Document]) -> Document {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_restrictions_of_a_role_are_changed_only_by_who_may_manage_all_its_holders() {
     let secured = Secured::start(1).await;
-    let (mut root, mut admin) =
-        (secured.user("root", &["root"]).await, secured.user("admin", &["userAdmin"]).await);
+    let mut root = secured.user("root", &["root"]).await;
+    let mut admin = secured.user("admin", &["userAdmin"]).await;
     let elsewhere = vec![doc! { "clientSource": ["192.0.2.1"] }];
     let restrict = |name: &str| doc! { "updateRole": name, "authenticationRestrictions": &elsewhere };
     for name in ["held", "inner", "lock", "near"] {
@@ -47,8 +47,8 @@ async fn the_restrictions_of_a_role_are_changed_only_by_who_may_manage_all_its_h
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_roles_fill_only_the_share_of_their_database() {
     let secured = Secured::start(1).await;
-    let (mut root, mut admin) =
-        (secured.user("root", &["root"]).await, secured.user("admin", &["userAdmin"]).await);
+    let mut root = secured.user("root", &["root"]).await;
+    let mut admin = secured.user("admin", &["userAdmin"]).await;
     let other = doc! { "createUser": "other", "pwd": PASSWORD, "roles": [{ "role": "userAdmin", "db": "books" }], "$db": "admin" };
     root.ok(other).await;
     let privileges: Vec<_> = (0..2700).map(|number| on(&number.to_string(), &["find"])).collect();

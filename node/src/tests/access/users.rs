@@ -25,7 +25,8 @@ fn read_anywhere() -> Document {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_holds_for_the_next_write_on_every_connection() {
     let secured = Secured::start(3).await;
-    let (mut wire, mut operator) = (secured.user("ada", &[]).await, secured.operator().await);
+    let mut wire = secured.user("ada", &[]).await;
+    let mut operator = secured.operator().await;
     let grpc = secured.visitor(secured.set.leader().await, None).grpc(Some(("ada", PASSWORD)));
     for (command, code) in [("grantRolesToUser", 0), ("revokeRolesFromUser", 13)].repeat(20) {
         operator.ok(roles(command, "ada", "readWrite")).await;
@@ -49,7 +50,8 @@ async fn a_follower_applies_revocations_and_stops_reading_when_it_is_out_of_touc
     secured.user("ada", &["readWrite"]).await.ok(write()).await;
     secured.user("bob", &["read"]).await;
     let follower = secured.set.follower().await;
-    let (mut ada, mut bob) = (secured.login(follower, "ada").await, secured.login(follower, "bob").await);
+    let mut ada = secured.login(follower, "ada").await;
+    let mut bob = secured.login(follower, "bob").await;
     let (_, cursor) = batch(&bob.ok(read_anywhere()).await);
     secured.operator().await.ok(roles("revokeRolesFromUser", "bob", "read")).await;
     secured.set.applied_everywhere(secured.set.leader().await.last_index()).await;
@@ -74,8 +76,8 @@ async fn a_follower_applies_revocations_and_stops_reading_when_it_is_out_of_touc
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_cursors_and_retries_belong_to_their_user() {
     let secured = Secured::start(1).await;
-    let (mut ada, mut bob) =
-        (secured.user("ada", &["readWrite"]).await, secured.user("bob", &["readWrite"]).await);
+    let mut ada = secured.user("ada", &["readWrite"]).await;
+    let mut bob = secured.user("bob", &["readWrite"]).await;
     let count = doc! {
         "findAndModify": "counters", "update": { "$inc": { "n": 1 } }, "upsert": true, "new": true,
         "lsid": session(1), "txnNumber": 1_i64,
@@ -104,8 +106,8 @@ async fn sessions_cursors_and_retries_belong_to_their_user() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_command_reaches_beyond_the_databases_of_its_user() {
     let secured = Secured::start(1).await;
-    let (mut ada, mut root) =
-        (secured.user("ada", &["readWrite"]).await, secured.user("root", &["root"]).await);
+    let mut ada = secured.user("ada", &["readWrite"]).await;
+    let mut root = secured.user("root", &["root"]).await;
     root.ok(doc! { "insert": "rows", "documents": [{ "a": "salary" }], "$db": "staff" }).await;
     ada.ok(write()).await;
     let pipeline = |stage: Document| doc! { "aggregate": "rows", "pipeline": [stage], "cursor": {} };
@@ -138,8 +140,8 @@ async fn no_command_reaches_beyond_the_databases_of_its_user() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_user_administrator_neither_becomes_nor_takes_over_an_owner() {
     let secured = Secured::start(1).await;
-    let (mut ada, mut bob) =
-        (secured.user("ada", &["userAdminAnyDatabase"]).await, secured.user("bob", &[]).await);
+    let mut ada = secured.user("ada", &["userAdminAnyDatabase"]).await;
+    let mut bob = secured.user("bob", &[]).await;
     secured.user("owner", &["projectOwner"]).await;
     let password = |user| doc! { "updateUser": user, "pwd": "new", "$db": "admin" };
     for command in [
@@ -166,7 +168,8 @@ async fn a_follower_has_the_leader_write_results_with_the_rights_of_its_client()
     secured.user("bob", &["read"]).await;
     secured.set.applied_everywhere(secured.set.leader().await.last_index()).await;
     let follower = secured.set.follower().await;
-    let (mut ada, mut bob) = (secured.login(follower, "ada").await, secured.login(follower, "bob").await);
+    let mut ada = secured.login(follower, "ada").await;
+    let mut bob = secured.login(follower, "bob").await;
     let preference = doc! { "mode": "secondaryPreferred" };
     for (stage, target) in [("$out", "copied"), ("$merge", "merged")] {
         let pipeline = [doc! { stage: target }];

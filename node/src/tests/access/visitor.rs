@@ -136,7 +136,8 @@ impl SecureWire {
     pub async fn scram(&mut self, name: &str, password: &str) -> i32 {
         let challenge = self.challenge(name).await;
         let fields: Vec<&str> = challenge.split(',').map(|field| &field[2..]).collect();
-        let (mut salted, salt) = ([0; 32], BASE64_STANDARD.decode(fields[1]).unwrap());
+        let mut salted = [0; 32];
+        let salt = BASE64_STANDARD.decode(fields[1]).unwrap();
         pbkdf2::derive(
             pbkdf2::PBKDF2_HMAC_SHA256,
             fields[2].parse().unwrap(),
@@ -146,7 +147,8 @@ impl SecureWire {
         );
         let sign =
             |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
-        let (key, last) = (sign(&salted, "Client Key"), format!("c=biws,r={}", fields[0]));
+        let key = sign(&salted, "Client Key");
+        let last = format!("c=biws,r={}", fields[0]);
         let stored = digest::digest(&digest::SHA256, key.as_ref());
         let signature = sign(stored.as_ref(), &format!("n={name},r=nonce,{challenge},{last}"));
         let proof: Vec<u8> =

@@ -94,10 +94,8 @@ async fn advice_can_be_followed_and_gains_what_it_says() {
     commands.ok(doc! { "insert": "rows", "documents": Vec::from_iter((0..ROWS).map(row)) }).await;
     for (number, (mut command, wanted)) in cases().into_iter().enumerate() {
         // A name of its own keeps the shapes of the other cases from being tried again.
-        let (name, before) = (
-            format!("rows{number}"),
-            if number == 0 { "rows".to_owned() } else { format!("rows{}", number - 1) },
-        );
+        let name = format!("rows{number}");
+        let before = if number == 0 { "rows".to_owned() } else { format!("rows{}", number - 1) };
         let rename = doc! { "renameCollection": format!("{}.{before}", super::SHOP), "to": format!("{}.{name}", super::SHOP) };
         commands.ok(rename).await;
         let kind = command.keys().next().unwrap().clone();

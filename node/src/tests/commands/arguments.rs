@@ -59,7 +59,9 @@ impl Takes {
         let documents = |cases: Vec<(Document, i32)>| {
             cases.into_iter().map(|(document, code)| (document.into(), code)).collect::<Vec<(Bson, i32)>>()
         };
-        let (number, text, array): (Bson, Bson, Bson) = (1.into(), "yes".into(), vec![doc! {}].into());
+        let number: Bson = 1.into();
+        let text: Bson = "yes".into();
+        let array: Bson = vec![doc! {}].into();
         // More levels than there may be, a text that is none, and more bytes than a document has.
         let hostile = || {
             let deep = (0..210).fold(doc! {}, |inner, _| doc! { "a": inner });

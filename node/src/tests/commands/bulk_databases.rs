@@ -19,7 +19,8 @@ fn increment(namespace: i32) -> Document {
 }
 
 async fn rows(commands: &Commands, database: &str) -> Vec<Document> {
-    let (database, command) = (database.to_owned(), bson(doc! { "find": "rows" }));
+    let database = database.to_owned();
+    let command = bson(doc! { "find": "rows" });
     batch(&commands.send(RunCommandRequest { database, command, ..Default::default() }).await.unwrap()).0
 }
 

@@ -159,7 +159,8 @@ async fn writes_with_a_collation_are_refused_while_a_member_is_older() {
     let commands = Commands::of(leader);
     commands.ok(doc! { "insert": "rows", "documents": [{ "s": "a" }] }).await;
     // As if it had always run the older release.
-    let (serving, record) = (leader.serving(), Features::OWN.record_id().unwrap());
+    let serving = leader.serving();
+    let record = Features::OWN.record_id().unwrap();
     until("the version is recorded", || async { serving.engine.system().recorded_features().is_some() })
         .await;
     let stamp = PeerStamp { incarnation: u64::MAX, feature: 4, ..PeerStamp::default() };

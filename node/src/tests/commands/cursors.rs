@@ -60,7 +60,8 @@ async fn nobody_is_refused_because_cursors_were_left_open() {
     let limits = Limits { max_open_cursors: 3, max_client_cursors: 2, ..limits() };
     let set = ReplicaSet::start_with(1, limits, 1 << 30).await;
     let leader = set.leader().await;
-    let (one, another) = (Commands::of(leader), Commands::of(leader));
+    let one = Commands::of(leader);
+    let another = Commands::of(leader);
     one.ok(doc! { "insert": "rows", "documents": [{ "_id": 1 }, { "_id": 2 }] }).await;
     let open =
         async |commands: &Commands| batch(&commands.ok(doc! { "find": "rows", "batchSize": 1 }).await).1;

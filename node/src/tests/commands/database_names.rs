@@ -54,7 +54,8 @@ async fn a_second_database_in_another_case_is_refused_however_it_would_be_made()
         let command = doc! { "aggregate": "rows", "pipeline": [stage], "cursor": {} };
         assert_eq!(run(&commands, "shop", command.clone()).await, Some(13297), "{command}");
     }
-    let (database, collection) = ("SHOP".to_owned(), "rows".to_owned());
+    let database = "SHOP".to_owned();
+    let collection = "rows".to_owned();
     let mut documents = leader.documents();
     let insert = InsertRequest {
         database: database.clone(),

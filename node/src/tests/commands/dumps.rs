@@ -25,7 +25,8 @@ async fn rows(server: &Commands, command: Document) -> Vec<Document> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_oplog_keeps_uuids_and_can_be_replayed_twice() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
-    let (server, uuid) = (Commands::of(set.leader().await), Uuid::from_bytes([7; 16]));
+    let server = Commands::of(set.leader().await);
+    let uuid = Uuid::from_bytes([7; 16]);
     let inserts = [1, 2].map(|id| entry("i", "rows", doc! { "_id": id, "$a": [1] })).to_vec();
     let index = doc! { "createIndexes": "rows", "key": { "b": 1 }, "name": "b", "storageEngine": { "wiredTiger": {} }, "collation": { "locale": "de", "version": "74.2" } };
     let entries = vec![
@@ -59,7 +60,8 @@ async fn an_oplog_keeps_uuids_and_can_be_replayed_twice() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn buckets_become_measurements_follow_their_oplog_and_go_with_their_series() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
-    let (server, at) = (Commands::of(set.leader().await), DateTime::from_millis(60_000));
+    let server = Commands::of(set.leader().await);
+    let at = DateTime::from_millis(60_000);
     let bucket = |id: i32| doc! { "_id": id, "control": { "version": 1 }, "meta": id, "data": { "at": { "0": at }, "_id": { "0": 0 } } };
     let insert = |buckets: &[Document]| doc! { "insert": BUCKETS, "documents": buckets, "ordered": false };
     for _ in 0..2 {

@@ -23,7 +23,8 @@ async fn an_index_is_built_under_writes_and_across_a_change_of_leader() {
     let create =
         doc! { "createIndexes": "rows", "indexes": [{ "key": { "n": 1 }, "name": "by_n", "unique": true }] };
     let building = tokio::spawn({
-        let (commands, create) = (commands.clone(), create.clone());
+        let commands = commands.clone();
+        let create = create.clone();
         async move { commands.run_once(create, token(7, 1)).await }
     });
     let listed = async |commands: &Commands| {
@@ -70,7 +71,8 @@ async fn who_asks_for_an_index_that_is_being_built_waits_for_it_too() {
     commands.ok(doc! { "insert": "rows", "documents": documents(0..10_000) }).await;
     let create = doc! { "createIndexes": "rows", "indexes": [{ "key": { "n": 1 }, "name": "by_n" }] };
     let first = tokio::spawn({
-        let (commands, create) = (commands.clone(), create.clone());
+        let commands = commands.clone();
+        let create = create.clone();
         async move { commands.ok(create).await }
     });
     let count = async || batch(&commands.ok(doc! { "listIndexes": "rows" }).await).0.len();

@@ -56,7 +56,8 @@ async fn searches_are_explained_and_write_each_match_once_over_many_entries() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_series_is_found_by_a_part_of_its_meta_field_and_expires() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
-    let (leader, time) = (set.leader().await, DateTime::from_millis);
+    let leader = set.leader().await;
+    let time = DateTime::from_millis;
     let commands = Commands::of(leader);
     commands.ok(doc! { "create": "rows", "timeseries": { "timeField": "at", "metaField": "of" } }).await;
     commands
@@ -97,7 +98,8 @@ async fn a_rename_into_another_database_loses_no_acknowledged_write() {
         tokio::spawn(
             async move { mover.ok(doc! { "renameCollection": "shop.rows", "to": "other.rows" }).await },
         );
-    let (mut acknowledged, mut refused) = (25_000, 0);
+    let mut acknowledged = 25_000;
+    let mut refused = 0;
     while !moving.is_finished() {
         match refusal(commands.run(doc! { "insert": "rows", "documents": [{}] }).await) {
             None => acknowledged += 1,

@@ -274,7 +274,8 @@ async fn merge_that_has_written_is_not_refused_by_a_full_queue_of_reads() {
     let limits = Limits { max_concurrent_reads: 1, max_queued_reads: 0, ..limits() };
     let set = ReplicaSet::start_with(1, limits, 1 << 30).await;
     let leader = set.leader().await;
-    let (commands, reads) = (Commands::of(leader), &leader.commands.reads);
+    let commands = Commands::of(leader);
+    let reads = &leader.commands.reads;
     let rows: Vec<_> = (0..ROWS).map(|id| doc! { "_id": id, "n": 0 }).collect();
     for collection in ["rows", "into"] {
         commands.ok(doc! { "insert": collection, "documents": &rows }).await;

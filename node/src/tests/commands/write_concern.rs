@@ -70,7 +70,8 @@ async fn a_number_of_members_is_waited_for_or_said_to_be_missing() {
 
     // The call ends when the member is back and has the write.
     let waiting = tokio::spawn({
-        let (commands, concern) = (commands.clone(), asked(doc! { "w": 3 }));
+        let commands = commands.clone();
+        let concern = asked(doc! { "w": 3 });
         async move { insert(&commands, 9, concern).await }
     });
     set.restart_process(away, &address).await;

@@ -157,8 +157,8 @@ async fn the_matched_element_is_shown_and_changed() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let commands = Commands::of(set.leader().await);
     commands.ok(doc! { "insert": "rows", "documents": [{ "_id": 1, "a": [1, 2, 3] }] }).await;
-    let (between, shown) =
-        (doc! { "$and": [{ "a": { "$gt": 1 } }, { "a": { "$lt": 5 } }] }, doc! { "a.$": 1 });
+    let between = doc! { "$and": [{ "a": { "$gt": 1 } }, { "a": { "$lt": 5 } }] };
+    let shown = doc! { "a.$": 1 };
     let found = commands.ok(doc! { "find": "rows", "filter": &between, "projection": &shown }).await;
     assert_eq!(batch(&found).0, [doc! { "_id": 1, "a": [2] }]);
     let modify = |query: &Document| {

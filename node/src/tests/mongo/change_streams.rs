@@ -32,7 +32,8 @@ async fn a_waiting_stream_takes_no_read_slot_and_ends_when_it_is_killed() {
     let limits = Limits { max_concurrent_reads: 1, max_queued_reads: 0, ..limits() };
     let set = ReplicaSet::start_with(1, limits, 1 << 30).await;
     let leader = set.leader().await;
-    let (mut reader, mut other) = (Wire::open(&leader.address).await, Wire::open(&leader.address).await);
+    let mut reader = Wire::open(&leader.address).await;
+    let mut other = Wire::open(&leader.address).await;
     let id = batch(&reader.ok(watch(doc! {})).await).1;
     let kill = async {
         let current = doc! { "currentOp": 1, "op": "getmore", "$db": "admin" };
@@ -49,7 +50,8 @@ async fn a_waiting_stream_takes_no_read_slot_and_ends_when_it_is_killed() {
 async fn an_exhaust_cursor_sends_events_unasked() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let leader = set.leader().await;
-    let (mut reader, mut writer) = (Wire::open(&leader.address).await, Wire::open(&leader.address).await);
+    let mut reader = Wire::open(&leader.address).await;
+    let mut writer = Wire::open(&leader.address).await;
     let id = batch(&reader.ok(watch(doc! {})).await).1;
     reader.send(EXHAUST_ALLOWED, more(id, 600_000)).await.unwrap();
     for id in 0..3 {

@@ -14,7 +14,8 @@ async fn one_member() -> (ReplicaSet, Wire) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_answers_alike_over_both_protocols() {
-    let ((one, mut wire), (other, _)) = (one_member().await, one_member().await);
+    let (one, mut wire) = one_member().await;
+    let (other, _) = one_member().await;
     let grpc = Commands::of(other.leader().await);
     let fields = |reply: Document| {
         let of_wire = ["ok", "operationTime", "$clusterTime", "connectionId"];

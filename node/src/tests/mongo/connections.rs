@@ -24,7 +24,8 @@ async fn only_the_first_message_must_be_short_and_whole() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let address = &set.leader().await.address;
     let long = doc! { "ping": 1, "comment": "x".repeat(1 << 20) };
-    let (ping, too_long) = (message(0, doc! { "ping": 1 }), message(0, long.clone()));
+    let ping = message(0, doc! { "ping": 1 });
+    let too_long = message(0, long.clone());
     for sent in [&ping[..2], &ping[..30], &too_long[..30], b"GET / HTTP/1.1\r\n\r\n", &i32::MAX.to_le_bytes()]
     {
         let mut wire = Wire(TcpStream::connect(address).await.unwrap());
@@ -53,7 +54,8 @@ async fn unacknowledged_writes_keep_their_order_and_close_a_connection_to_a_foll
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drivers_leave_connections_for_peers_and_operators() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
-    let (leader, (listener, address)) = (set.leader().await, listen().await);
+    let leader = set.leader().await;
+    let (listener, address) = listen().await;
     server::spawn(
         leader.commands.clone(),
         leader.rotator.clone(),
@@ -76,8 +78,10 @@ async fn drivers_leave_connections_for_peers_and_operators() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_of_a_horizon_get_its_addresses() {
     let set = ReplicaSet::start().await;
-    let (leader, follower) = (set.leader().await, set.follower().await);
-    let ((main, inside), (horizon, outside)) = (listen().await, listen().await);
+    let leader = set.leader().await;
+    let follower = set.follower().await;
+    let (main, inside) = listen().await;
+    let (horizon, outside) = listen().await;
     let addresses =
         BTreeMap::from([(leader.id, "a.example:1".to_owned()), (follower.id, "b.example:2".to_owned())]);
     let context = Context::new(
@@ -107,7 +111,8 @@ async fn clients_of_a_horizon_get_its_addresses() {
 async fn a_write_that_crosses_a_stop_is_refused_and_not_reset() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let mut wire = Wire::open(&set.leader().await.address).await;
-    let (member, serving) = (&set.members[0].member, set.members[0].serving());
+    let member = &set.members[0].member;
+    let serving = set.members[0].serving();
     member.enter(coffer_replica::MemberState::Stopping, "on request");
     member.drain();
     assert_eq!(wire.code(doc! { "insert": "rows", "documents": [{}] }).await, 91);

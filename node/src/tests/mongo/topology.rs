@@ -18,8 +18,10 @@ fn insert(number: i64) -> Document {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handover_takes_one_retry_and_is_streamed() {
     let set = ReplicaSet::start().await;
-    let (old, new) = (set.leader().await, set.follower().await);
-    let (mut monitor, mut wire) = (Wire::open(&old.address).await, Wire::open(&old.address).await);
+    let old = set.leader().await;
+    let new = set.follower().await;
+    let mut monitor = Wire::open(&old.address).await;
+    let mut wire = Wire::open(&old.address).await;
     wire.ok(insert(1)).await;
     let (_, cursor) = batch(&wire.ok(doc! { "find": "rows", "batchSize": 0 }).await);
     let before = monitor.ok(doc! { "hello": 1 }).await;
@@ -79,8 +81,8 @@ async fn a_leader_without_a_majority_stops_being_primary_and_ends_its_writes() {
 async fn followers_serve_reads_that_prefer_them_once_they_have_the_sessions_writes() {
     let set = ReplicaSet::start().await;
     let address = &set.follower().await.address;
-    let (mut leader, mut follower) =
-        (Wire::open(&set.leader().await.address).await, Wire::open(address).await);
+    let mut leader = Wire::open(&set.leader().await.address).await;
+    let mut follower = Wire::open(address).await;
     let time = leader.ok(insert(1)).await.get_timestamp("operationTime").unwrap();
     assert_eq!(follower.code(doc! { "count": "rows" }).await, 13435);
     assert_eq!(follower.code(doc! { "count": "rows", "readConcern": { "level": "local" } }).await, 13435);
@@ -124,7 +126,8 @@ async fn a_batch_that_has_seen_its_database_dropped_has_no_earlier_time() {
     const STATEMENTS: usize = 5000;
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let address = &set.leader().await.address;
-    let (mut writer, mut dropper) = (Wire::open(address).await, Wire::open(address).await);
+    let mut writer = Wire::open(address).await;
+    let mut dropper = Wire::open(address).await;
     writer.ok(insert(1)).await;
     // Each takes an entry, so the drop comes between two of them.
     let statement = doc! { "q": {}, "u": { "$inc": { "n": 1 } }, "multi": true };

@@ -50,7 +50,8 @@ fn labelled(reply: &Document) -> (i32, Vec<&str>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_leader_confirms_a_commit_and_knows_no_open_transaction() {
     let set = ReplicaSet::start().await;
-    let (next, leader) = (set.follower().await, set.leader().await);
+    let next = set.follower().await;
+    let leader = set.leader().await;
     let mut wire = with_rows(&leader.address).await;
     for id in [1, 2] {
         wire.ok(first(id, 5, increment("shop", id.into()))).await;
@@ -84,7 +85,8 @@ async fn a_client_that_has_gone_blocks_only_its_documents_and_only_until_the_lim
     };
     let set = ReplicaSet::start_with(1, few, 1 << 30).await;
     let address = &set.leader().await.address;
-    let (mut wire, mut waiting) = (with_rows(address).await, Wire::open(address).await);
+    let mut wire = with_rows(address).await;
+    let mut waiting = Wire::open(address).await;
     wire.ok(first(1, 1, increment("shop", 1))).await;
     waiting.send(0, increment("shop", 1)).await.unwrap();
     assert_eq!(wire.code(first(2, 1, increment("shop", 2))).await, 462);
@@ -173,8 +175,10 @@ async fn write_skew_needs_snapshot_isolation_in_the_transaction_and_in_the_repli
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_session_reads_one_time_on_a_follower() {
     let set = ReplicaSet::start().await;
-    let (follower, leader) = (set.follower().await, set.leader().await);
-    let (mut writer, mut reader) = (with_rows(&leader.address).await, Wire::open(&follower.address).await);
+    let follower = set.follower().await;
+    let leader = set.leader().await;
+    let mut writer = with_rows(&leader.address).await;
+    let mut reader = Wire::open(&follower.address).await;
     set.applied_everywhere(leader.last_index()).await;
     let find = |database: &str, concern: Document| {
         doc! { "find": "rows", "filter": { "n": 0 }, "readConcern": concern, "$readPreference": { "mode": "secondary" }, "$db": database }

@@ -37,7 +37,8 @@ fn claimed_lengths_allocate_nothing() {
 fn the_buffer_grows_with_the_received_bytes_and_is_freed_with_the_message() {
     let long = message(2013, &[&vec![0; 10_000_000]]);
     let mut buffer = MessageBuffer::default();
-    let (mut rest, mut reads) = (&long[..], 0);
+    let mut rest = &long[..];
+    let mut reads = 0;
     let message = loop {
         if let Some(message) = buffer.take(LIMIT).unwrap() {
             break message;

@@ -57,7 +57,8 @@ fn parts_are_joined_into_one_document() {
 #[test]
 fn each_reply_of_a_stream_responds_to_the_previous_one() {
     let mut responder = responder(&message(2013, &[b"\0\0\x01\0\0", PING]));
-    let (mut out, document) = (Vec::new(), rawdoc! { "ok": 1.0 });
+    let mut out = Vec::new();
+    let document = rawdoc! { "ok": 1.0 };
     responder.write_more(&mut out, 9, &[&document]).unwrap();
     responder.write_more(&mut out, 10, &[&document]).unwrap();
     responder.write(&mut out, 12, &[&document]).unwrap();

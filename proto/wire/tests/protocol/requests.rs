@@ -34,8 +34,12 @@ struct Case {
 
 impl Default for Case {
     fn default() -> Self {
-        let (bytes, lengths, sequences) = (Vec::new(), &[][..], &[][..]);
-        let (what, name, database) = ("", "ping", "test");
+        let bytes = Vec::new();
+        let lengths = &[][..];
+        let sequences = &[][..];
+        let what = "";
+        let name = "ping";
+        let database = "test";
         Self { what, bytes, lengths, name, database, sequences, exhaust_allowed: false, has_reply: true }
     }
 }

@@ -90,7 +90,8 @@ proptest! {
     #[test]
     fn commands_are_decoded_as_sent(sent in prop::collection::vec(sent(), 1..5), piece in 1..3000_usize) {
         let bytes = sent.iter().flat_map(Sent::to_bytes).collect::<Vec<_>>();
-        let (mut buffer, mut received) = (MessageBuffer::default(), Vec::new());
+        let mut buffer = MessageBuffer::default();
+        let mut received = Vec::new();
         for piece in bytes.chunks(piece) {
             buffer.space().extend_from_slice(piece);
             while let Some(message) = buffer.take(LIMIT).unwrap() {

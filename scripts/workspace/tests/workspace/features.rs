@@ -18,7 +18,10 @@ fn one_crate_is_tested_with_the_features_of_all() {
     let is_leaf =
         |line: &str| ["coffer-fuzz-targets ", "coffer-workspace "].iter().any(|leaf| line.starts_with(leaf));
     let missing: Vec<_> = all.difference(&alone).filter(|line| !line.is_empty() && !is_leaf(line)).collect();
-    assert!(missing.is_empty(), "add what enables these to scripts/workspace/features/Cargo.toml: {missing:#?}");
+    assert!(
+        missing.is_empty(),
+        "add what enables these to scripts/workspace/features/Cargo.toml: {missing:#?}"
+    );
 }
 
 #[test]

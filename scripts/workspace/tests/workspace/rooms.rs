@@ -97,7 +97,8 @@ fn paths(code: &str, is_root: impl Fn(&str) -> bool) -> Vec<Vec<String>> {
     let spaced: String =
         code.chars().map(|c| if is_in_word(c) { c.to_string() } else { format!(" {c} ") }).collect();
     let spaced = spaced.replace(":  :", "::");
-    let (mut tokens, mut found) = (spaced.split_whitespace().peekable(), Vec::new());
+    let mut tokens = spaced.split_whitespace().peekable();
+    let mut found = Vec::new();
     while let Some(token) = tokens.peek() {
         match is_root(token) {
             true => read_tree(&mut tokens, Vec::new(), &mut found),

@@ -36,7 +36,8 @@ pub fn create(
     command: &Command,
     action: &CreateDatabase,
 ) -> Result<CommandResult, StorageError> {
-    let (databases, mut changes) = (batch.databases, Changes::default());
+    let databases = batch.databases;
+    let mut changes = Changes::default();
     // During replay, the admin database may be ahead. The keystore was replaced before it was written, so the
     // database has its key and is open, unless it was dropped later. The current catalog does not matter here: this
     // entry may have found another database of this name, or may have been refused.
@@ -120,7 +121,8 @@ pub fn drop(
     command: &Command,
     action: &DropDatabase,
 ) -> Result<CommandResult, StorageError> {
-    let (databases, id) = (batch.databases, DatabaseId(action.database_id));
+    let databases = batch.databases;
+    let id = DatabaseId(action.database_id);
     // There must be no flush in a directory that is being removed.
     let _structure = databases.structure();
     let Some(admin) = batch.state_before(ADMIN, log_id)? else {

@@ -21,19 +21,23 @@ pub fn between(old: &[u8], new: &Bytes) -> Option<Delta> {
         let piece = start..end.min(start + PIECE_BYTES);
         old.get(piece.clone()) != new.get(piece)
     };
-    let (mut patches, mut patched, mut start) = (Vec::new(), 0, 0);
+    let mut patches = Vec::new();
+    let mut patched = 0;
+    let mut start = 0;
     while let Some(from) = (start..end).step_by(PIECE_BYTES).find(|start| differs(*start)) {
         start = (from..end).step_by(PIECE_BYTES).find(|start| !differs(*start)).unwrap_or(end);
         patches.push(Patch { offset: u32::try_from(from).ok()?, bytes: new.slice(from..start) });
         patched += start - from;
     }
-    let (length, suffix) = (u32::try_from(new.len()).ok()?, u32::try_from(suffix).ok()?);
+    let length = u32::try_from(new.len()).ok()?;
+    let suffix = u32::try_from(suffix).ok()?;
     (patched < new.len() / 2).then(|| Delta { length, suffix, patches, checksum: crc32fast::hash(new) })
 }
 
 /// The new value; `None` if `old` is not the one that the delta was made for.
 pub fn apply(old: &[u8], delta: &Delta) -> Option<Vec<u8>> {
-    let (length, suffix) = (delta.length as usize, delta.suffix as usize);
+    let length = delta.length as usize;
+    let suffix = delta.suffix as usize;
     let end = length.checked_sub(suffix)?;
     let mut new = Vec::with_capacity(length);
     new.extend_from_slice(&old[..end.min(old.len())]);

@@ -71,8 +71,10 @@ impl Applier {
         entries: impl IntoIterator<Item = (Committed, T)>,
         mut done: impl FnMut(T, Outcome),
     ) -> Result<(), StorageError> {
-        let (mut batch, mut waiting) = (Batch::new(&self.databases, &self.streams), Vec::new());
-        let (mut entries, mut turn) = (entries.into_iter().peekable(), None);
+        let mut batch = Batch::new(&self.databases, &self.streams);
+        let mut waiting = Vec::new();
+        let mut entries = entries.into_iter().peekable();
+        let mut turn = None;
         while let Some((entry, caller)) = entries.next() {
             turn.get_or_insert_with(|| self.databases.apply_turn());
             assert!(
@@ -80,7 +82,8 @@ impl Applier {
                 "entries come in order"
             );
             let joins_next = entry.can_join() && entries.peek().is_some_and(|(next, _)| next.can_join());
-            let (log_id, mut membership) = (entry.log_id, None);
+            let log_id = entry.log_id;
+            let mut membership = None;
             let result = match entry.content? {
                 Content::Blank => CommandResult::default(),
                 Content::Membership(new) => {

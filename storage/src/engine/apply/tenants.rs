@@ -43,7 +43,8 @@ pub fn put(
             if let Some(why) = claim_names(databases, admin, action, &mut effect.changes)? {
                 return Ok((Changes::default(), None, refused(DocumentError::illegal_operation(why))));
             }
-            let (name, previous_index) = (action.id.clone(), last_tenant_change(admin)?.log_index);
+            let name = action.id.clone();
+            let previous_index = last_tenant_change(admin)?.log_index;
             let change = TenantChange { format: wire::FORMAT, log_index: log_id.index, name, previous_index };
             effect.changes.put(Key::TENANT_CHANGE, change.encode_to_vec());
         }
@@ -119,10 +120,12 @@ pub fn convert(
     command: &Command,
     action: &ConvertDatabase,
 ) -> Result<CommandResult, StorageError> {
-    let (databases, id) = (batch.databases, DatabaseId(action.database_id));
+    let databases = batch.databases;
+    let id = DatabaseId(action.database_id);
     // No checkpoint, image or rotation sees it half done.
     let _structure = databases.structure();
-    let (mut changes, mut result) = (Changes::default(), CommandResult::default());
+    let mut changes = Changes::default();
+    let mut result = CommandResult::default();
     let found =
         batch.state_before(ADMIN, log_id)?.map(|admin| awaiting(databases, admin, action)).transpose()?;
     // A restore may not have loaded it, and a replay may find it dropped.

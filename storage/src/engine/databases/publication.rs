@@ -105,7 +105,8 @@ impl Databases {
     /// The published state of an open database.
     pub(crate) fn published(&self, instance: Arc<DatabaseInstance>) -> State {
         let applied = self.publication.applied.lock();
-        let (version, index) = (instance.published(), applied.log_id.map_or(0, |id| id.index));
+        let version = instance.published();
+        let index = applied.log_id.map_or(0, |id| id.index);
         drop(applied);
         // Planted: data is readable as soon as it is written.
         if planted!(EarlyPublication) {

@@ -83,7 +83,8 @@ impl Databases {
         let Some(id) = state.collection(collection)?.map(|record| CollectionId(record.id)) else {
             return Ok(None);
         };
-        let (instance, catalog) = (state.instance.clone(), state.catalog().collection(id));
+        let instance = state.instance.clone();
+        let catalog = state.catalog().collection(id);
         drop(state);
         let before = instance.size_on_disk();
         let entries = catalog.entry_prefixes();
@@ -137,7 +138,8 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         .flat_map(|(_, collection)| &collection.search_indexes)
         .map(|index| index.id.0)
         .collect();
-    let (mut ranges, mut sharing) = (Vec::new(), BTreeSet::new());
+    let mut ranges = Vec::new();
+    let mut sharing = BTreeSet::new();
     for collection in shared::sharing_collections(state)? {
         ranges.extend(shared::released_ranges(state, collection)?);
         sharing.insert(collection.0);
@@ -149,7 +151,8 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         (Key::SEARCH_ENTRIES, &search_indexes),
         (Key::SEQUENCES, &collections),
     ] {
-        let (key, mut from) = (|id: u32| [kind, &id.to_be_bytes()].concat(), 0);
+        let key = |id: u32| [kind, &id.to_be_bytes()].concat();
+        let mut from = 0;
         for &id in live.iter().chain(&[u32::MAX]) {
             ranges.extend((from < id).then(|| key(from)..key(id)));
             from = id.saturating_add(1);
@@ -177,7 +180,8 @@ mod tests {
 
     #[test]
     fn a_dropped_collection_frees_its_space_also_after_a_restart() {
-        let (dir, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let dir = tempfile::tempdir().unwrap();
+        let mut random = coffer_testkit::seeded();
         let mut node = TestNode::open(dir.path(), 1);
         node.append(openraft::EntryPayload::Blank);
         let db = node.run(create_database("shop")).database_id;

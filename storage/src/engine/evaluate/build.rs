@@ -83,7 +83,8 @@ fn enter_stretch(
     }
     let mut found = view.read(Source::Collection, vec![rest], Direction::Forward, as_it_is);
     // All that the part can have if nothing is written, and the bytes read up to each.
-    let (mut stored, mut read) = (Vec::new(), Vec::new());
+    let mut stored = Vec::new();
+    let mut read = Vec::new();
     while (stored.len() as u64) < max_documents
         && view.bytes_read() < max_bytes
         && let Some(document) = found.next().transpose()?
@@ -92,7 +93,8 @@ fn enter_stretch(
         read.push(view.bytes_read());
     }
     let mut changes = IndexChanges::new(indexes);
-    let (mut documents, mut written) = (0, 0);
+    let mut documents = 0;
+    let mut written = 0;
     // Members must end a part exactly where all earlier versions do.
     if evaluation.evaluator != Evaluator::Members {
         let new = bulk::for_build(evaluation, indexes, &stored, max_bytes as usize)?;

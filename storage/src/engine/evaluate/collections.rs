@@ -51,7 +51,8 @@ pub fn create_collection(
     record.uuid = action.uuid.clone();
     record.capped = action.options.as_ref().and_then(|options| options.cap).map(|_| CappedState::default());
     evaluation.save(&record);
-    let (mut options, mut id_index) = (CollectionOptions::default(), IndexSpec::id_index());
+    let mut options = CollectionOptions::default();
+    let mut id_index = IndexSpec::id_index();
     if let Some(given) = &action.options {
         options = set_options(evaluation, &record, given.clone())?;
         let collation = evaluation.collation(&options.collation)?.unwrap_or_default();
@@ -112,7 +113,8 @@ pub fn rename_collection(
     {
         return Err(target_changed().into());
     }
-    let (mut result, mut description) = (CommandResult::default(), Document::new());
+    let mut result = CommandResult::default();
+    let mut description = Document::new();
     if let Some(target) = evaluation.state.collection_or_view(&action.to)? {
         // Only `$out` and restores replace a time series.
         if !action.drop_target
@@ -133,7 +135,8 @@ pub fn rename_collection(
         );
     }
     evaluation.record(|| {
-        let (to, description) = (action.to.clone(), to_bytes(&description)?.into());
+        let to = action.to.clone();
+        let description = to_bytes(&description)?.into();
         Ok(Event { to, description, ..event_of(&record, EventKind::Rename) })
     })?;
     evaluation.changes.delete(Key::collection(&record.name));
@@ -215,7 +218,8 @@ pub fn modify_collection(
     if options != catalog.options {
         set_options(evaluation, &record, options)?;
     }
-    let (mut result, mut index) = (CommandResult::default(), None);
+    let mut result = CommandResult::default();
+    let mut index = None;
     if let Some(reference) = &action.index {
         let (name, answer) = modify_index(evaluation, &record, &catalog, reference, &action.index_options)?;
         result.document = to_bytes(&answer)?.into();
@@ -266,11 +270,13 @@ fn describe_modification(
     options_before: Document,
     index: Option<(String, Document)>,
 ) -> Result<Document, DocumentError> {
-    let (mut given, mut before) = (Document::new(), doc! { "collectionOptions": options_before });
+    let mut given = Document::new();
+    let mut before = doc! { "collectionOptions": options_before };
     if let Some(validator) = &action.validator {
         given.insert("validator", decode_document(validator)?);
     }
-    let (level, how) = (action.validation_level(), action.validation_action());
+    let level = action.validation_level();
+    let how = action.validation_action();
     let long = |number: u64| Bson::Int64(number.cast_signed());
     let others = [
         ("validationLevel", action.validation_level.map(|_| level_name(level).into())),

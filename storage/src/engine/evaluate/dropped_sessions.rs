@@ -47,7 +47,8 @@ pub fn drop_database(
         if let Some(dropped) = dropped {
             let dropped = dropped()?;
             if dropped.last_change.is_some() {
-                let (name, last) = (action.name.clone(), dropped.last_change);
+                let name = action.name.clone();
+                let last = dropped.last_change;
                 evaluation.events = Some(vec![Event {
                     kind: EventKind::DropDatabase.into(),
                     name,

@@ -60,7 +60,8 @@ impl<'a> Evaluation<'a> {
         if let Some(current_ms) = leading.current_ms {
             variables = variables.with_current_date(DateTime::from_millis(current_ms));
         }
-        let (changes, variables) = (Changes::default(), Arc::new(variables));
+        let changes = Changes::default();
+        let variables = Arc::new(variables);
         Self {
             state,
             changes,

@@ -62,7 +62,8 @@ impl WritePlan {
                     action,
                     evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?,
                 )?;
-                let (mut modified, mut matched) = (0_i64, 0_i64);
+                let mut modified = 0_i64;
+                let mut matched = 0_i64;
                 let may_change = |path: &str| request.update.may_change(path);
                 let dry_run = DryRun { changes: Some(&may_change), runs, cancel };
                 let mut plan =

@@ -64,7 +64,8 @@ impl IndexChanges {
             let old = old.unwrap_or_default();
             multikey.extend((new.multikey & !self.multikey[place] != 0).then_some((place, new.multikey)));
             for (number, fields) in new.keys.iter().enumerate() {
-                let (value, old_place) = (new.value_at(number), old.keys.binary_search(fields).ok());
+                let value = new.value_at(number);
+                let old_place = old.keys.binary_search(fields).ok();
                 if old_place.is_none_or(|old_place| old.value_at(old_place) != value) {
                     // As in MongoDB, a term is a duplicate only with the same score.
                     let scored = index.spec.is_text().then_some(&*value);

@@ -33,7 +33,8 @@ pub fn create_indexes(
     let id = CollectionId(record.id);
     let catalog = evaluation.state.catalog().collection(id);
     let mut specs: Vec<IndexSpec> = catalog.secondary_indexes().map(|index| index.spec.clone()).collect();
-    let (before, known) = (catalog.counted_indexes(), specs.len());
+    let before = catalog.counted_indexes();
+    let known = specs.len();
     for bytes in &action.specifications {
         let given = decode_document(bytes)?;
         let spec = IndexSpec::parse_by(&given, &catalog.collation, evaluation.variables.rules())?
@@ -139,7 +140,8 @@ pub fn modify_index(
             time_series::check_new(series, &spec)?;
         }
     }
-    let (before, after) = (index.spec.to_document(), spec.to_document());
+    let before = index.spec.to_document();
+    let after = spec.to_document();
     let mut answer = Document::new();
     for option in options.keys() {
         // Missing options are false or unset.

@@ -28,8 +28,8 @@ pub fn insert(
     let record = match separate(evaluation.existing_or_new(&action.collection))? {
         // MongoDB blames the documents.
         Err(error) if error.code == ErrorCode::CommandNotSupportedOnView => {
-            let (error, refused) =
-                (Some(command_error(error)), if action.ordered { 1 } else { action.documents.len() });
+            let error = Some(command_error(error));
+            let refused = if action.ordered { 1 } else { action.documents.len() };
             result
                 .failures
                 .extend((0..).take(refused).map(|index| DocumentFailure { index, error: error.clone() }));

@@ -29,7 +29,10 @@ pub fn next_place(
     if !filter.tests_only_fields() || scan.ranges.len() != 1 {
         return Ok(None);
     }
-    let (mut last, mut documents, mut bytes, last_step) = (Vec::new(), 0, 0, steps_taken() + MAX_STEPS);
+    let mut last = Vec::new();
+    let mut documents = 0;
+    let mut bytes = 0;
+    let last_step = steps_taken() + MAX_STEPS;
     let view = || CollectionReader::new(state, collection, Vec::new());
     scan_documents(view, scan, &position::progress(from), |key, document| {
         key.clone_into(&mut last);

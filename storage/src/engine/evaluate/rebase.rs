@@ -38,7 +38,8 @@ pub fn rebase(
         };
         pairs.push((CollectionId(written.id), target));
     }
-    let (created, mut state) = (creation.changes, Cow::Borrowed(newest));
+    let created = creation.changes;
+    let mut state = Cow::Borrowed(newest);
     if !created.is_empty() {
         state.to_mut().add_with_catalog(Arc::new(created.clone()))?;
     }
@@ -63,7 +64,8 @@ pub fn check_unchanged(
     newest: &State,
     name: &str,
 ) -> Result<Option<CollectionRecord>, StorageError> {
-    let (before, now) = (base.collection_or_view(name)?, newest.collection_or_view(name)?);
+    let before = base.collection_or_view(name)?;
+    let now = newest.collection_or_view(name)?;
     let options = |state: &State, id| state.catalog().collection(CollectionId(id)).options.clone();
     match (before, now) {
         (None, None) => Ok(None),
@@ -84,8 +86,8 @@ fn create(
     own: &State,
     written: &CollectionRecord,
 ) -> Result<CollectionRecord, StorageError> {
-    let (record, catalog) =
-        (evaluation.new_record(&written.name)?, own.catalog().collection(CollectionId(written.id)));
+    let record = evaluation.new_record(&written.name)?;
+    let catalog = own.catalog().collection(CollectionId(written.id));
     let record = CollectionRecord {
         format: written.format,
         next_sequence: written.next_sequence.min(1),
@@ -110,7 +112,9 @@ fn write_documents(
     target: CollectionRecord,
 ) -> Result<(), StorageError> {
     let Some(changes) = own.overlay() else { return Ok(()) };
-    let (state, collection, prefix) = (evaluation.state, CollectionId(target.id), Key::documents(written));
+    let state = evaluation.state;
+    let collection = CollectionId(target.id);
+    let prefix = Key::documents(written);
     let documents = changes.range(&prefix, &Key::after_prefix(&prefix));
     let decode = |bytes: &[u8]| state.instance.decode_document(bytes);
     let stored = |record_key: &[u8]| state.get(&Key::document(collection, record_key));
@@ -129,7 +133,8 @@ fn write_documents(
         }
     }
     for (key, bytes) in documents.filter_map(|(key, after)| Some((key, after.as_ref()?))) {
-        let (record_key, after) = (Key::rest_of(key), decode(bytes)?);
+        let record_key = Key::rest_of(key);
+        let after = decode(bytes)?;
         match stored(record_key)? {
             Some(before) => {
                 writer.replace(record_key, &decode(&before)?, &after, bytes.clone(), None)?;

@@ -169,7 +169,8 @@ impl<'a> Window<'a> {
         direction: Direction,
         decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
     ) -> Stream<'_, T, Pause> {
-        let (scan, planned) = (&self.scans[self.next_scan.get()], &self.plan.scans()[self.next_scan.get()]);
+        let scan = &self.scans[self.next_scan.get()];
+        let planned = &self.plan.scans()[self.next_scan.get()];
         self.next_scan.set(self.next_scan.get() + 1);
         let mut left = position::left_of(ranges, direction, &scan.begin);
         if direction == Direction::Backward {

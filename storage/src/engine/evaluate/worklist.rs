@@ -246,7 +246,8 @@ fn each_record_key(
     from: &Progress,
     mut add: impl FnMut(Option<&[u8]>) -> bool,
 ) -> Result<Progress, StorageError> {
-    let (ranges, mut progress) = (from.rest_of(&scan.ranges, Direction::Forward), Progress::End);
+    let ranges = from.rest_of(&scan.ranges, Direction::Forward);
+    let mut progress = Progress::End;
     let mut goes_on = |entry: &[u8], record_key: Option<&[u8]>| {
         let wants_more = add(record_key);
         if !wants_more {

@@ -267,8 +267,8 @@ impl<'a, 's> Writer<'a, 's> {
         let warned = self.validate(Some(before), after)?;
         let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();
-        let (key, kind) =
-            (self.key(id), if description.is_some() { EventKind::Update } else { EventKind::Replace });
+        let key = self.key(id);
+        let kind = if description.is_some() { EventKind::Update } else { EventKind::Replace };
         let written = written + self.record(kind, before, &bytes, description.unwrap_or_default().into())?;
         self.resize(&key, bytes.len())?;
         let written = written + self.search.note_change(self.evaluation, &key, Some(&bytes))?;
@@ -378,7 +378,8 @@ impl<'a, 's> Writer<'a, 's> {
         before: Option<&Document>,
         after: Option<&Document>,
     ) -> Result<usize, StorageError> {
-        let (state, mut entries) = (self.evaluation.state, Changes::default());
+        let state = self.evaluation.state;
+        let mut entries = Changes::default();
         let mut written =
             self.indexes.apply(state, &mut entries, &self.catalog.indexes, id, before, after)?;
         let own = self.key(id);

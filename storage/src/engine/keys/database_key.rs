@@ -112,7 +112,8 @@ impl StorageKeys {
             Err(_) if instance.is_closed() => return Err(StorageError::DatabaseNotFound(id)),
             files => files?,
         };
-        let (mut new, mut all) = (0, 0);
+        let mut new = 0;
+        let mut all = 0;
         for file in files.iter().filter(|file| file.path.extension().is_some_and(|e| e == "sst")) {
             all += file.len;
             new += if is_old(file, newest) { 0 } else { file.len };

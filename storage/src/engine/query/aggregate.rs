@@ -25,7 +25,8 @@ impl Queries {
     pub fn aggregate(&self, mut query: AggregateQuery) -> Result<Cursor, StorageError> {
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         let database = query.start(&self.databases)?;
-        let (pipeline, applied_index) = (parse(&query)?, database.index);
+        let pipeline = parse(&query)?;
+        let applied_index = database.index;
         let host = self.host(database, &query, &reader);
         let output = pipeline.output().map(|output| (output.clone(), query.variables.clone()));
         let rows = PipelineRows::new(

@@ -157,7 +157,8 @@ fn documents_size(database: &State, record: &CollectionRecord, cancel: &Cancel) 
     let view = CollectionReader::new(database, record, Vec::new());
     let view = view.cancelled_by(cancel);
     let all = vec![view.records()];
-    let (mut documents, mut bytes) = (0, 0);
+    let mut documents = 0;
+    let mut bytes = 0;
     for length in view.read(Source::Collection, all, Direction::Forward, |_, value| Ok(value.len() as u64)) {
         bytes += length?.1;
         documents += 1;

@@ -37,7 +37,10 @@ impl Integrity {
         index.with_options(&doc! { "unique": true })?;
         let view = CollectionReader::new(&state, &record, vec![index]).cancelled_by(cancel);
         let id_in = |record_key: &[u8]| decode_key(split_record_key(record_key).1).unwrap_or(Bson::Null);
-        let (mut groups, mut last, mut repeats, mut bytes) = (Vec::<Vec<Bson>>::new(), Vec::new(), false, 0);
+        let mut groups = Vec::<Vec<Bson>>::new();
+        let mut last = Vec::new();
+        let mut repeats = false;
+        let mut bytes = 0;
         view.each_key(Source::Index(0), &KeyRange::full(), Direction::Forward, |key, _| {
             let own = index.spec.id_of_entry(key).ok_or_else(|| view.unreadable_entry())?;
             let earlier = last.strip_prefix(&key[..key.len() - own.len()]);

@@ -103,7 +103,9 @@ struct Hashing<'a> {
 
 impl Hashing<'_> {
     fn hash(&self, record: CollectionRecord) -> Result<CollectionHash, StorageError> {
-        let (collection, mut hasher, mut documents) = (CollectionId(record.id), Sha256::new(), 0);
+        let collection = CollectionId(record.id);
+        let mut hasher = Sha256::new();
+        let mut documents = 0;
         let view = CollectionReader::new(self.state, &record, Vec::new()).cancelled_by(self.cancel);
         let mut by_id =
             view.read(Source::Collection, vec![view.by_id_or_record()], Direction::Forward, as_it_is);

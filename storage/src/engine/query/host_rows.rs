@@ -121,7 +121,8 @@ mod tests {
         let read = |stage: Document, documents, bytes| {
             let query = AggregateQuery::new(DatabaseId(db), "c", vec![stage]);
             let reader = Reader::default();
-            let (queries, pipeline) = (node.engine.queries(), parse(&query).unwrap());
+            let queries = node.engine.queries();
+            let pipeline = parse(&query).unwrap();
             let host = queries.host(query.clone().start(node.engine.databases()).unwrap(), &query, &reader);
             let execution = execute(&pipeline, &query, host, queries.execution_options(true)).unwrap();
             let rows = PipelineRows::new(execution, None);

@@ -64,7 +64,8 @@ impl ReadHost {
         let needed: Option<Vec<String>> =
             leading.fields.as_ref().map(|fields| fields.iter().cloned().collect());
         let search = |sort: Option<&Sort>, effort| {
-            let (needed, limit) = (needed.as_deref(), leading.rows);
+            let needed = needed.as_deref();
+            let limit = leading.rows;
             let wanted = SearchRequest {
                 filter: filter.clone(),
                 sort,
@@ -136,7 +137,8 @@ impl Host for ReadHost {
             let rows = HostRows::Ready(Vec::new().into_iter());
             return Ok(ScanRows { rows, sorted: true, reads_all: false });
         };
-        let (sorted, reads_all) = (!search.plan().needs_sort(), search.plan().reads_all());
+        let sorted = !search.plan().needs_sort();
+        let reads_all = search.plan().reads_all();
         let sample = leading.sample.filter(|_| leading.sort.is_empty() && leading.metadata.is_empty());
         let drawn = sample.map(|(size, salt)| draw(&search, size, Random::new(variables.seed(), !salt)));
         let rows = match drawn.transpose()?.flatten() {
@@ -207,7 +209,9 @@ impl Host for ReadHost {
         stage: &str,
         specification: &Document,
     ) -> Result<HostRows, StorageError> {
-        let (database, cancel, observer) = (&self.database, &self.reader.cancel, self.observer.as_deref());
+        let database = &self.database;
+        let cancel = &self.reader.cancel;
+        let observer = self.observer.as_deref();
         let rows = Statistics { database, name: &self.name, collection, observer, cancel }
             .rows(stage, specification)?;
         Ok(HostRows::Ready(rows.iter().map(to_bytes).collect::<Result<Vec<_>, _>>()?.into_iter()))

@@ -128,8 +128,11 @@ impl<'a> ResumedReader<'a> {
             Some(progress) => progress.rest_of(ranges, direction),
             None => ranges.to_vec(),
         };
-        let (scan, planned) = (&self.scans[number], &self.plan.scans()[number]);
-        let (mut head, mut heads, mut own) = (Vec::new().into_iter(), 0..MAX_HEADS, None);
+        let scan = &self.scans[number];
+        let planned = &self.plan.scans()[number];
+        let mut head = Vec::new().into_iter();
+        let mut heads = 0..MAX_HEADS;
+        let mut own = None;
         Box::new(iter::from_fn(move || {
             if own.is_none()
                 && head.as_slice().is_empty()

@@ -103,7 +103,8 @@ impl Drawn {
 
     /// Takes about `count` of the first `among` documents.
     fn by_scan(&mut self, reader: &CollectionReader<'_>, among: u64, count: u64) -> Result<(), StorageError> {
-        let (mut passed, mut bytes) = (0, 0);
+        let mut passed = 0;
+        let mut bytes = 0;
         reader.each_key(Source::Collection, &reader.records(), Direction::Forward, |key, value| {
             if spread(passed, among) < count {
                 self.add(key, value);

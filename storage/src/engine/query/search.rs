@@ -412,7 +412,8 @@ impl Search {
         nearest: &mut Nearest,
         mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
-        let (view, before) = (Undecoded(self.view()), nearest.examined);
+        let view = Undecoded(self.view());
+        let before = nearest.examined;
         if before == (0, 0) {
             view.0.count_usage(&self.plan);
         }
@@ -474,8 +475,10 @@ impl Search {
 
     /// Passes at most `most` keys of a scan. Returns their number, and where it continues.
     fn pass_keys(&self, scan: &Scan, most: u64) -> Result<(u64, Progress), StorageError> {
-        let (view, mut ranges) = (self.view(), scan.ranges.iter());
-        let (mut keys, mut progress) = (0, if most == 0 { Progress::Beginning } else { Progress::End });
+        let view = self.view();
+        let mut ranges = scan.ranges.iter();
+        let mut keys = 0;
+        let mut progress = if most == 0 { Progress::Beginning } else { Progress::End };
         while keys < most
             && let Some(range) =
                 if scan.direction == Direction::Forward { ranges.next() } else { ranges.next_back() }

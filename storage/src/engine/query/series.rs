@@ -26,7 +26,8 @@ pub fn for_series(
     series: &TimeSeries,
     request: &PlanRequest<'_>,
 ) -> Result<Option<(Filter, Option<Hint>)>, StorageError> {
-    let (candidates, meta) = (view.candidates(), &series.meta_field);
+    let candidates = view.candidates();
+    let meta = &series.meta_field;
     if request.hint.is_some()
         || view.plans(request)?.iter().any(|plan| plan.is_narrowed_by(meta, &candidates))
     {
@@ -116,7 +117,8 @@ pub fn scan_copies(
     mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
 ) -> Result<Option<Vec<Progress>>, StorageError> {
     let ranges = begun.first().unwrap_or(&Progress::Beginning).rest_of(&scan.ranges, scan.direction);
-    let (mut entries, mut count) = (view.read(scan.source, ranges, scan.direction, as_it_is), 0);
+    let mut entries = view.read(scan.source, ranges, scan.direction, as_it_is);
+    let mut count = 0;
     let mut lend = |key: &[u8], copy: &[u8]| {
         count += 1;
         Ok((!take(StoredDocument::new(copy))?).then(|| vec![Progress::Behind(key.to_vec())]))

@@ -100,7 +100,8 @@ impl Queries {
         }
         let Some(rows) = cursor.rows_in_memory() else { return };
         let database = rows.database().cloned();
-        let (before, mut taken) = (rows.held_bytes(), 0_usize);
+        let before = rows.held_bytes();
+        let mut taken = 0_usize;
         let mut is_enough = before == 0;
         let written = write(&spill, || {
             let held = rows.held_bytes();

@@ -42,7 +42,8 @@ impl TailableCursor {
         database: &str,
         mut query: FindQuery,
     ) -> Result<Option<Self>, StorageError> {
-        let (state, find) = (query.start(streams.databases())?, ParsedFind::new(&query)?);
+        let state = query.start(streams.databases())?;
+        let find = ParsedFind::new(&query)?;
         let runs_forward = |sort: &bson::Document| {
             sort.iter().all(|(name, order)| name == "$natural" && !order.to_string().starts_with('-'))
         };

@@ -118,7 +118,8 @@ impl ClusterClock {
     pub(crate) fn advance(&self, index: u64, command: &Command) -> Result<Option<Changes>, StorageError> {
         let time = ClusterTime::dated(u32::try_from(command.now_ms / 1000).unwrap_or(0), index);
         let known = self.0.read();
-        let (latest, before) = (known.latest, known.latest.unwrap_or_default());
+        let latest = known.latest;
+        let before = known.latest.unwrap_or_default();
         if !time.is_dated() || index <= before.index || time <= before.time_of(index) {
             return Ok(None);
         }
@@ -148,8 +149,9 @@ fn all_members_tick(admin: &DatabaseInstance, command: &Command) -> Result<bool,
 fn search(admin: &DatabaseInstance, index: u64) -> Option<(Tick, Option<u64>)> {
     let stored_ticks = admin.thresholds().stored_ticks;
     let count = Tick::read(admin, Key::LAST_TICK).ok()??.number + 1;
-    let (mut numbers, mut found, mut end) =
-        (count.saturating_sub(stored_ticks)..count, Tick::default(), None);
+    let mut numbers = count.saturating_sub(stored_ticks)..count;
+    let mut found = Tick::default();
+    let mut end = None;
     while !numbers.is_empty() {
         let middle = numbers.start.midpoint(numbers.end);
         let tick = Tick::read(admin, &Key::tick(middle % stored_ticks)).ok()??;

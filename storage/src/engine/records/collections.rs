@@ -135,7 +135,8 @@ pub fn options_document(options: &CollectionOptions) -> Result<Document, Documen
     if !options.validator.is_empty() {
         shown.insert("validator", decode_document(&options.validator)?);
     }
-    let (level, action) = (options.validation_level(), options.validation_action());
+    let level = options.validation_level();
+    let action = options.validation_action();
     if !options.validator.is_empty() || (level, action) != Default::default() {
         shown.extend(doc! { "validationLevel": level_name(level), "validationAction": action_name(action) });
     }
@@ -149,8 +150,8 @@ pub fn options_document(options: &CollectionOptions) -> Result<Document, Documen
 }
 
 fn series_document(series: &TimeSeries) -> Document {
-    let (mut shown, bucketing) =
-        (doc! { "timeField": &series.time_field }, series.bucketing.clone().unwrap_or_default());
+    let mut shown = doc! { "timeField": &series.time_field };
+    let bucketing = series.bucketing.clone().unwrap_or_default();
     if !series.meta_field.is_empty() {
         shown.insert("metaField", &series.meta_field);
     }

@@ -30,7 +30,8 @@ pub fn last_commit(admin: &State, session: &[u8; 16]) -> Result<Option<u64>, Sto
 /// # Errors
 /// The disk fails.
 pub fn commit_record(admin: &State, id: &RetryId, time_ms: i64) -> Result<Changes, StorageError> {
-    let (mut changes, now) = (Changes::default(), period(time_ms));
+    let mut changes = Changes::default();
+    let now = period(time_ms);
     if last_commit_ms(admin)?.is_some_and(|last| period(last) < now) {
         changes.delete_range(Key::COMMITS.to_vec(), Key::commit(now - 1, &[]));
     }

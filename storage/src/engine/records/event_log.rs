@@ -66,9 +66,12 @@ impl<'a> EventLog<'a> {
         let unrecorded = self.unrecorded(wall_ms);
         let last =
             events.events.last().map(|event| LastChange { log_index: index, number: event.number, wall_ms });
-        let (mut bytes, mut rest) = (self.head.bytes, events.events.into_iter().peekable());
+        let mut bytes = self.head.bytes;
+        let mut rest = events.events.into_iter().peekable();
         while rest.peek().is_some() {
-            let (mut part, mut size, offset) = (Vec::new(), 0, bytes);
+            let mut part = Vec::new();
+            let mut size = 0;
+            let offset = bytes;
             while let Some(mut event) = rest.next_if(|_| size < RECORD_BYTES) {
                 size += event.encoded_len();
                 if !event.record_key.is_empty() {

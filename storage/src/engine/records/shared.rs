@@ -68,7 +68,8 @@ pub fn share(
             start: first.clone(),
             ..SharingRecord::default()
         });
-        let (end, second) = ([&last[..], &[0]].concat().into(), wall_ms / 1000);
+        let end = [&last[..], &[0]].concat().into();
+        let second = wall_ms / 1000;
         if let Some(before) =
             sharing.newest.replace(SharedRun { format: wire::FORMAT, end, log_index, second })
             && before.second != second
@@ -83,7 +84,8 @@ pub fn share(
 
 /// Gives a stored event its document back.
 pub fn resolve(state: &State, event: &mut Event) -> Result<(), StorageError> {
-    let (collection, record_key) = (CollectionId(event.collection_id), std::mem::take(&mut event.record_key));
+    let collection = CollectionId(event.collection_id);
+    let record_key = std::mem::take(&mut event.record_key);
     if record_key.is_empty() {
         return Ok(());
     }
@@ -137,8 +139,8 @@ pub fn released_ranges(state: &State, collection: CollectionId) -> Result<Vec<Ra
 /// The originals that `changes` would destroy.
 fn originals(state: &State, changes: &Changes, collection: CollectionId) -> Result<Changes, StorageError> {
     let keys = changes.with_prefix(&Key::documents(collection)).map(|(key, _)| key);
-    let (mut keys, mut originals) =
-        (keys.take_while(|key| !is_new(changes, key)).peekable(), Changes::default());
+    let mut keys = keys.take_while(|key| !is_new(changes, key)).peekable();
+    let mut originals = Changes::default();
     let Some(sharing) = keys.peek().map_or(Ok(None), |_| sharing(state, changes, collection))? else {
         return Ok(originals);
     };

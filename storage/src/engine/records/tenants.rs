@@ -61,7 +61,8 @@ impl TenantRecords {
     /// # Errors
     /// A record is unreadable.
     pub(crate) fn at(self: &Arc<Self>, admin: &State) -> Result<Arc<Self>, StorageError> {
-        let (last, kind) = (last_tenant_change(admin)?, SystemKind::Tenant.number());
+        let last = last_tenant_change(admin)?;
+        let kind = SystemKind::Tenant.number();
         let decode = |bytes: &[u8]| {
             let record = decode_system_record(&admin.instance, bytes)?;
             let tenant = decode_tenant(&record.value).map_err(|error| admin.instance.record(error))?;

@@ -64,7 +64,8 @@ impl Commit {
         manager: &TransactionManager,
         sequencers: &mut [&mut Sequencer],
     ) -> Result<Step, StorageError> {
-        let (mut effects, mut read) = (BTreeMap::new(), Vec::new());
+        let mut effects = BTreeMap::new();
+        let mut read = Vec::new();
         for (sequencer, (&id, part)) in sequencers.iter().zip(&self.transaction.parts) {
             let state_of = if part.written.is_empty() { Databases::state } else { writable_state };
             let newest = state_of(manager.databases(), id)?.with_overlay(sequencer.overlay.clone());
@@ -82,13 +83,15 @@ impl Commit {
                 effects.insert(id, (Arc::new(changes), newest));
             }
         }
-        let (entry, mut link) = (self.entry(manager, &effects)?, Link::new());
+        let entry = self.entry(manager, &effects)?;
+        let mut link = Link::new();
         let writes = effects.iter().map(|(&database, (changes, state))| Written {
             database,
             changes,
             catalog: state.catalog(),
         });
-        let (holder, index) = (&self.transaction.holder, self.transaction.index());
+        let holder = &self.transaction.holder;
+        let index = self.transaction.index();
         holder
             .admit_commit(&writes.collect::<Vec<_>>(), read, index, link.position())
             .map_err(write_conflict)?;

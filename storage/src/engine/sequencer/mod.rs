@@ -219,7 +219,8 @@ impl Sequencer {
         {
             return Ok(Step::TermEnded);
         }
-        let (databases, command) = (manager.databases(), &request.commands[0]);
+        let databases = manager.databases();
+        let command = &request.commands[0];
         // Each member destroys keys of its own, so a drop stays a command.
         let is_drop = matches!(command.action, Some(Action::DropDatabase(_)));
         let is_conversion = matches!(command.action, Some(Action::ConvertDatabase(_)));
@@ -295,7 +296,8 @@ impl Sequencer {
         let is_single = !matches!(request.grouping, Grouping::Shared { .. });
         let may_span = is_single && Features::of(request.commands[0].feature).has(Feature::SpanningEffects);
         let has_left_pieces = may_span && !self.has_tidied && state.get(&Key::piece(0))?.is_some();
-        let (mut draft, continuation) = (Draft::new(may_span), &request.continuation);
+        let mut draft = Draft::new(may_span);
+        let continuation = &request.continuation;
         let (evaluator, leading) = match request.grouping {
             Grouping::Pipelined => (Evaluator::Leader, Leading::default()),
             Grouping::Alone | Grouping::Shared { .. } => {
@@ -406,7 +408,8 @@ impl Sequencer {
 
     /// Forgets the proposals that are applied, or will never be. States that are taken later contain the former.
     fn forget_settled(&mut self, manager: &TransactionManager) {
-        let (applied, before) = (manager.databases().published_index(), self.pending.len());
+        let applied = manager.databases().published_index();
+        let before = self.pending.len();
         if self.chain.is_broken() {
             self.pending.retain(|pending| pending.position.index().is_some());
             self.chain = Chain::default();

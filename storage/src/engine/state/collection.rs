@@ -41,7 +41,8 @@ pub struct CollectionReader<'a> {
 impl<'a> CollectionReader<'a> {
     /// A collection of `state`, with the indexes available to plans: ready ones, from the catalog of the same state.
     pub fn new(state: &'a State, record: &CollectionRecord, indexes: Vec<&'a Index>) -> Self {
-        let (collection, is_sequenced) = (CollectionId(record.id), record.next_sequence > 0);
+        let collection = CollectionId(record.id);
+        let is_sequenced = record.next_sequence > 0;
         let has_id_index = record.kind() != CollectionKind::TimeSeries;
         Self {
             state,
@@ -60,7 +61,8 @@ impl<'a> CollectionReader<'a> {
     where
         'a: 's,
     {
-        let (indexes, buckets) = (self.indexes.clone(), RefCell::default());
+        let indexes = self.indexes.clone();
+        let buckets = RefCell::default();
         CollectionReader { state, indexes, bytes_read: Cell::new(0), buckets, ..*self }
     }
 
@@ -142,7 +144,8 @@ impl<'a> CollectionReader<'a> {
         most: u64,
     ) -> Result<(u64, Option<Vec<u8>>), StorageError> {
         self.check()?;
-        let (mut keys, mut passed) = (self.open(source, range, direction), 0);
+        let mut keys = self.open(source, range, direction);
+        let mut passed = 0;
         while passed < most && keys.has_item()? {
             passed += 1;
             if passed == most {
@@ -491,7 +494,8 @@ impl<T> Iterator for Entries<'_, T> {
     type Item = Result<(Vec<u8>, T), StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (instance, decode) = (&self.view.state.instance, self.decode);
+        let instance = &self.view.state.instance;
+        let decode = self.decode;
         self.next_with(|key, value| Ok((key.to_vec(), decode(instance, value)?))).transpose()
     }
 }

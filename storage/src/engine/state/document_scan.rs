@@ -30,8 +30,10 @@ pub fn scan_documents<'a>(
     progress: &Progress,
     mut take: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
 ) -> Result<Option<Progress>, StorageError> {
-    let (own, rest) = (view(), |progress: &Progress| progress.rest_of(&scan.ranges, scan.direction));
-    let (mut read, mut pauses) = (0, false);
+    let own = view();
+    let rest = |progress: &Progress| progress.rest_of(&scan.ranges, scan.direction);
+    let mut read = 0;
+    let mut pauses = false;
     let last = each(&own, scan.direction, rest(progress), |key, document| {
         (read, pauses) = (read + 1, !take(key, document)?);
         Ok(!pauses && read < own.state.instance.thresholds().read_ahead_documents)
@@ -39,7 +41,8 @@ pub fn scan_documents<'a>(
     let Some(progress) = last.as_ref().filter(|_| !pauses) else { return Ok(last) };
     thread::scope(|scope| {
         let (sender, blocks) = sync_channel(1);
-        let (view, ranges) = (&view, rest(progress));
+        let view = &view;
+        let ranges = rest(progress);
         let reader = move || on_wiped_stack(|| read_ahead(&view(), scan, ranges, &sender));
         if thread::Builder::new().name("read-ahead".to_owned()).spawn_scoped(scope, reader).is_err() {
             return each(&own, scan.direction, rest(progress), take);

@@ -40,8 +40,8 @@ impl<'a> Heads<'a> {
             Some((of, iterator)) if of == (source, direction) => iterator,
             _ => SharedIterator::new(view.state, key(&[])..Key::after_prefix(&key(&[])), direction),
         };
-        let (mut keys, mut entries) =
-            (view.state.scan_with(iterator, key(&range.lower)..key(&range.upper)), Vec::new());
+        let mut keys = view.state.scan_with(iterator, key(&range.lower)..key(&range.upper));
+        let mut entries = Vec::new();
         let progress = loop {
             let Some((key, value)) = keys.item()? else { break Progress::End };
             let entry = Key::rest_of(key).to_vec();

@@ -37,7 +37,8 @@ impl ParallelScan<'_> {
         let ranges = progress.rest_of(&scan.ranges, scan.direction);
         let mut entries = view.read(scan.source, ranges, scan.direction, as_it_is);
         let mut fetcher = Fetcher::new(&view, spec);
-        let (mut documents, mut bytes) = (0, 0);
+        let mut documents = 0;
+        let mut bytes = 0;
         // A serializable transaction would conflict over documents that were only fetched ahead.
         while (documents < thresholds.unhelped_documents && bytes < MORSEL_BYTES)
             || view.state.notes_reads()

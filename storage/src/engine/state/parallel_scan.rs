@@ -106,7 +106,9 @@ impl ParallelScan<'_> {
         take: Take<'_>,
         add_helper: &dyn Fn(),
     ) -> Paused {
-        let (mut parts, mut ahead, view) = (parts.fuse().enumerate(), VecDeque::new(), (self.view)());
+        let mut parts = parts.fuse().enumerate();
+        let mut ahead = VecDeque::new();
+        let view = (self.view)();
         let window = (2 * view.state.instance.scan_helpers().count() + 2).min(MAX_WINDOW);
         loop {
             // The window opens gradually, so that an early pause wastes little.
@@ -185,7 +187,8 @@ impl ParallelScan<'_> {
         queue: &mut MutexGuard<'_, Queue<M>>,
     ) {
         let block = MutexGuard::unlocked(queue, move || {
-            let (mut block, mut prepared) = (Block::default(), Vec::new());
+            let mut block = Block::default();
+            let mut prepared = Vec::new();
             let view = (self.view)();
             let max_bytes = view.state.instance.thresholds().morsel_row_bytes;
             let read = part.read(&view, None, |key, document| {

@@ -26,7 +26,8 @@ impl State {
         let mut stored = self.version.data.iterate(keys.first().cloned(), end, false);
         stored.seek_to_first();
         let thresholds = self.instance.thresholds();
-        let (mut answers, mut steps) = (Vec::with_capacity(keys.len()), 0);
+        let mut answers = Vec::with_capacity(keys.len());
+        let mut steps = 0;
         for key in keys.iter().map(Vec::as_slice) {
             while stored.key().is_some_and(|found| found < key) {
                 if steps > (thresholds.stepped_keys + answers.len()) * thresholds.steps_per_key {
@@ -61,7 +62,8 @@ mod tests {
 
     #[test]
     fn answers_are_those_of_lookups_for_near_and_far_keys_and_under_changes() {
-        let (dir, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let dir = tempfile::tempdir().unwrap();
+        let mut random = coffer_testkit::seeded();
         let mut node = TestNode::open(dir.path(), 1);
         let id = node.run(create_database("d")).database_id;
         node.run(insert(id, "c", &Vec::from_iter((0..100).map(|id| doc! {"_id": id}))));

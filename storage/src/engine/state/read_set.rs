@@ -105,7 +105,8 @@ mod tests {
 
     #[test]
     fn too_many_keys_count_as_their_collection() {
-        let (reads, collection) = (ReadSet::default(), CollectionId(7));
+        let reads = ReadSet::default();
+        let collection = CollectionId(7);
         let key = |number: usize| Key::document(collection, &number.to_be_bytes());
         (0..MAX_RANGES).for_each(|number| reads.note_key(&key(number)));
         assert_eq!(reads.ranges().len(), MAX_RANGES);

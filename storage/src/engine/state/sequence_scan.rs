@@ -26,9 +26,12 @@ impl ParallelScan<'_> {
         let rest =
             |progress: &Progress| progress.rest_of(&[KeyRange::insertion_order()], Direction::Forward).pop();
         let Some(range) = rest(progress) else { return Ok(None) };
-        let (view, began) = ((self.view)(), Instant::now());
+        let view = (self.view)();
+        let began = Instant::now();
         let morsel_documents = view.state.instance.thresholds().morsel_documents;
-        let (mut documents, mut bytes, mut wants_more) = (0, 0, true);
+        let mut documents = 0;
+        let mut bytes = 0;
+        let mut wants_more = true;
         let paused = range.read(&view, None, |_, document| {
             documents += 1;
             bytes += document.len();

@@ -217,7 +217,8 @@ mod tests {
 
     #[test]
     fn a_shared_iterator_finds_what_a_bounded_one_does_and_is_given_up_among_deleted_keys() {
-        let (dir, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let dir = tempfile::tempdir().unwrap();
+        let mut random = coffer_testkit::seeded();
         let mut node = TestNode::open(dir.path(), 1);
         let id = node.run(create_database("d")).database_id;
         node.run(insert(id, "c", &Vec::from_iter((0..200).map(|id| doc! {"_id": id}))));
@@ -233,7 +234,8 @@ mod tests {
         state.add(Arc::new(changes));
         for direction in [Direction::Forward, Direction::Backward] {
             let open = || SharedIterator::new(&state, all[0].clone()..all[399].clone(), direction);
-            let (mut shared, mut given_up) = (None, 0);
+            let mut shared = None;
+            let mut given_up = 0;
             let mut start = 0;
             for _ in 0..2000 {
                 // Half of the ranges are near enough to the last one for steps.

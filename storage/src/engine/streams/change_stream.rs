@@ -159,7 +159,8 @@ impl ChangeStream {
         batch: &mut Batch<'_>,
     ) -> Result<(), StorageError> {
         self.check_token(streams)?;
-        let (watched, databases) = (self.watched.clone(), self.databases.clone());
+        let watched = self.watched.clone();
+        let databases = self.databases.clone();
         let is_wanted = |name: &str| wanted.visible.touches(name) && !databases.excludes(name);
         // An entry that was read to its end must not make the stream open its database, which may be locked by now.
         let position = self.watcher.position;
@@ -184,7 +185,8 @@ impl ChangeStream {
         visible: &Namespaces,
         batch: &mut Batch<'_>,
     ) -> Result<bool, StorageError> {
-        let (index, time) = (found.position.index, self.tokens.clock.time_of(found.position.index));
+        let index = found.position.index;
+        let time = self.tokens.clock.time_of(found.position.index);
         if index > self.watcher.position.index && time.is_dated() && time <= self.tokens.earliest {
             self.watcher.position = Position::end_of(index);
         }

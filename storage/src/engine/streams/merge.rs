@@ -88,8 +88,8 @@ impl<'a> Covered<'a> {
             }
         }
         // The keys of idle tenants are fetched side by side.
-        let (locks, until) =
-            (written.iter().filter_map(|(_, slot)| slot.lock()), Instant::now() + OPENING_LIMIT);
+        let locks = written.iter().filter_map(|(_, slot)| slot.lock());
+        let until = Instant::now() + OPENING_LIMIT;
         locks.clone().for_each(|lock| lock.custody.want());
         locks.for_each(|lock| lock.custody.wait_while(until, || lock.is_opening()));
         let states = written.into_iter().map(|(name, slot)| Ok((name, databases.state(slot.id())?)));
@@ -109,7 +109,8 @@ impl<'a> Covered<'a> {
     /// # Errors
     /// The disk fails.
     pub fn drops(&self, from: u64) -> Result<Vec<(u64, i64, Event)>, StorageError> {
-        let (start, mut drops) = (Position::of_event(from, 0), Vec::new());
+        let start = Position::of_event(from, 0);
+        let mut drops = Vec::new();
         let Some(log) = self.admin.as_ref().map(EventLog::of).transpose()?.filter(|log| log.reaches(start))
         else {
             return Ok(drops);
@@ -166,7 +167,8 @@ impl<'a> Covered<'a> {
         for (name, state) in &self.databases {
             let log = complete_from(state, from)?;
             if log.reaches(from) {
-                let (records, events) = (log.records(from), Vec::new().into_iter());
+                let records = log.records(from);
+                let events = Vec::new().into_iter();
                 merge.sources.push(Source { name, state, records, entry: Default::default(), events });
                 merge.advance(merge.sources.len() - 1)?;
             }
@@ -185,8 +187,8 @@ impl<'a> Covered<'a> {
         (index, wall_ms): (u64, i64),
         event: Event,
     ) -> Result<(), StorageError> {
-        let (LastChange { log_index, number, .. }, seen) =
-            (event.last.unwrap_or_default(), watcher.seen_drop(index));
+        let LastChange { log_index, number, .. } = event.last.unwrap_or_default();
+        let seen = watcher.seen_drop(index);
         let last = Position::of_event(log_index, number);
         if log_index > 0
             && merge.from < seen.as_ref().map_or(last, |seen| last.min(Position::end_of(seen.last)))
@@ -196,7 +198,8 @@ impl<'a> Covered<'a> {
         let database: Arc<str> = event.name.as_str().into();
         let database_id = seen.as_ref().map_or(ADMIN, |seen| seen.id);
         let mut add = |number: u32, event: Event| {
-            let (position, database) = (Position::of_event(index, number), database.clone());
+            let position = Position::of_event(index, number);
+            let database = database.clone();
             merge.add(
                 Found { position, database, database_id, wall_ms, transaction: Bytes::new(), event },
                 None,
@@ -262,7 +265,8 @@ impl Merge<'_> {
     }
 
     fn advance(&mut self, place: usize) -> Result<(), StorageError> {
-        let (source, from) = (&mut self.sources[place], self.from.with_part(0));
+        let source = &mut self.sources[place];
+        let from = self.from.with_part(0);
         loop {
             let index = source.entry.0;
             if let Some(mut event) =

@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn a_search_whose_time_is_over_before_it_begins_takes_some_steps() {
-        let (visible, cancel) = (&Namespaces::all(), &Cancel::default());
+        let visible = &Namespaces::all();
+        let cancel = &Cancel::default();
         let wanted = Wanted { documents: 100, bytes: 1000, visible, through: 0, cancel };
         let mut batch = Batch::new(&wanted);
         batch.begun -= Batch::LONGEST;

@@ -63,7 +63,9 @@ impl Shape {
         found: &Found,
         token: &RawDocument,
     ) -> Result<RawDocumentBuf, StorageError> {
-        let (event, kind, mut shown) = (&found.event, found.event.kind(), RawDocumentBuf::new());
+        let event = &found.event;
+        let kind = found.event.kind();
+        let mut shown = RawDocumentBuf::new();
         let namespace = |collection: &str| rawdoc! { "db": &*found.database, "coll": collection };
         if kind == EventKind::Rename {
             shown.append(cstr!("to"), namespace(&event.to));
@@ -108,7 +110,8 @@ impl Shape {
         databases: &Databases,
         found: &Found,
     ) -> Result<(), StorageError> {
-        let (event, mut key) = (&found.event, RawDocumentBuf::new());
+        let event = &found.event;
+        let mut key = RawDocumentBuf::new();
         key.append(cstr!("_id"), id_of(event)?);
         shown.append(cstr!("documentKey"), &key);
         if event.kind() == EventKind::Update {
@@ -129,7 +132,8 @@ impl Shape {
 
     /// `disambiguatedPaths` is stored only if it has any.
     fn update_description(self, stored: &RawDocument) -> Result<RawDocumentBuf, StorageError> {
-        let (mut shown, name) = (RawDocumentBuf::new(), cstr!("disambiguatedPaths"));
+        let mut shown = RawDocumentBuf::new();
+        let name = cstr!("disambiguatedPaths");
         let mut paths = None;
         for field in stored {
             match field.map_err(damaged)? {

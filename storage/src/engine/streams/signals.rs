@@ -225,7 +225,8 @@ impl Table {
 
 impl Watcher {
     pub(in crate::engine) fn new(streams: &Streams, watched: &Watched, position: Position) -> Self {
-        let (key, published) = (watched.key(), streams.databases.published_index());
+        let key = watched.key();
+        let published = streams.databases.published_index();
         let mut table = streams.signals.table();
         let since = table.announced.max(published);
         let new = || watch::Sender::new(Signal { last: since, ..Signal::default() });

@@ -38,7 +38,8 @@ pub fn split(
     }
     // Small fields first, so that the first fragment says what the event is.
     fields.sort_by_key(|(size, name, _)| (*size, name.as_str()));
-    let (mut groups, mut room) = (Vec::<Vec<_>>::new(), 0);
+    let mut groups = Vec::<Vec<_>>::new();
+    let mut room = 0;
     for (size, name, value) in fields {
         if size > room {
             room = MAX_SENT_BYTES - FRAME_BYTES;

@@ -53,9 +53,10 @@ impl Start {
         match self {
             Self::Now => Ok(after(last)),
             Self::At(timestamp) => {
-                let (time, clock) = (ClusterTime::from(*timestamp), &tokens.clock);
-                let (before, passed) =
-                    (time.index(last).saturating_sub(1), ClusterTime(time.0.saturating_sub(1)));
+                let time = ClusterTime::from(*timestamp);
+                let clock = &tokens.clock;
+                let before = time.index(last).saturating_sub(1);
+                let passed = ClusterTime(time.0.saturating_sub(1));
                 let now = clock.time_of(last);
                 // Tools also start right behind a time that they were given.
                 let is_own = || {

@@ -61,8 +61,8 @@ impl Tokens {
             let (part, rest) = rest.split_first_chunk()?;
             let &[time, increment, number] = numbers.as_chunks().0 else { return None };
             let [time, increment, number] = [time, increment, number].map(u32::from_be_bytes);
-            let (time, (version, rest)) =
-                (ClusterTime::from(Timestamp { time, increment }), rest.split_first()?);
+            let time = ClusterTime::from(Timestamp { time, increment });
+            let (version, rest) = rest.split_first()?;
             let index = match (*version, rest.strip_prefix(&self.cluster)?) {
                 (UNDATED, []) => time.0,
                 (DATED, index) => u64::from_be_bytes(index.try_into().ok()?),

@@ -215,7 +215,8 @@ impl Tenants {
     /// Blocks.
     pub fn evict(&self, tenant: TenantId, since: Instant) -> bool {
         let custody = self.databases.custody(tenant);
-        let (_turn, _between_entries) = (custody.turn(), self.databases.apply_turn());
+        let _turn = custody.turn();
+        let _between_entries = self.databases.apply_turn();
         // After a copy, thousands of tenants wait minutes for their turn to be unlocked. Nobody would ask for their keys again.
         let awaits_unlock = custody.refusal().is_none()
             && self

@@ -77,7 +77,8 @@ impl Conflicts {
     /// Opens a transaction, whose snapshot must then include the returned index of the `published` entry.
     pub fn begin(&self, published: impl FnOnce() -> u64) -> (Holder, u64) {
         let mut table = self.table();
-        let (id, from) = (table.locks.add_holder(), published());
+        let id = table.locks.add_holder();
+        let from = published();
         table.open.insert(id, from);
         for (position, database, changes) in std::mem::take(&mut table.unexamined) {
             if position.is_after(from) {
@@ -104,8 +105,8 @@ impl Conflicts {
             return Ok(());
         }
         drop(table);
-        let (locks, written) =
-            (keys::locked(database, changes, catalog), keys::written(database, changes).collect());
+        let locks = keys::locked(database, changes, catalog);
+        let written = keys::written(database, changes).collect();
         let mut table = self.table();
         if let Some(key) = table.locks.first_taken(&locks, turn.map(|turn| turn.id)) {
             let id = table.locks.add_holder();
@@ -208,7 +209,8 @@ impl Holder {
         index: u64,
         position: &Position,
     ) -> Result<(), &'static str> {
-        let (mut needed, mut written) = (Vec::new(), Vec::new());
+        let mut needed = Vec::new();
+        let mut written = Vec::new();
         for Written { database, changes, catalog } in writes {
             needed.extend(keys::locked(*database, changes, catalog));
             written.extend(keys::written(*database, changes));

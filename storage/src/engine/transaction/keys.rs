@@ -28,7 +28,8 @@ pub fn covered_by(lock: &Bytes) -> Range<Bytes> {
 
 /// The locks that changes need: their documents' `_id`s, and their keys in unique indexes.
 pub fn locked(database: DatabaseId, changes: &Changes, catalog: &Catalog) -> Vec<Bytes> {
-    let (mut keys, mut collections) = (Vec::new(), BTreeSet::new());
+    let mut keys = Vec::new();
+    let mut collections = BTreeSet::new();
     for (key, _) in changes.with_prefix(Key::DOCUMENTS) {
         keys.push(in_database(database, &Key::identity(key)));
         collections.extend(Key::collection_of(key));

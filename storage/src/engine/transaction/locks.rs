@@ -99,7 +99,8 @@ mod tests {
 
     #[test]
     fn a_lock_goes_to_the_first_who_still_waits() {
-        let (mut locks, keys) = (Locks::default(), [Bytes::from_static(b"a"), Bytes::from_static(b"b")]);
+        let mut locks = Locks::default();
+        let keys = [Bytes::from_static(b"a"), Bytes::from_static(b"b")];
         let [owner, impatient, gone, next, last] = [(); 5].map(|()| locks.add_holder());
         locks.take(&keys[..1], owner);
         locks.take(&keys[1..], next);

@@ -227,7 +227,8 @@ impl Transaction {
         manager: &TransactionManager,
         command: &Command,
     ) -> Result<Result<CommandResult, Conflict>, StorageError> {
-        let (name, id) = (collection_of(command)?, databases_of(command)[0]);
+        let name = collection_of(command)?;
+        let id = databases_of(command)[0];
         let worklist = self.worklist.clone();
         let part = self.part(manager, id)?;
         if let Some(refusal) = refuse_by_kind(&part.own, command, name)? {

@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn a_refused_proposal_neither_counts_nor_hides_an_earlier_write() {
-        let (mut recent, key) = (RecentWrites::default(), Bytes::from_static(b"a"));
+        let mut recent = RecentWrites::default();
+        let key = Bytes::from_static(b"a");
         let range = || key.clone()..Bytes::from_static(b"b");
         [Some(10), None, None].into_iter().for_each(|index| write(&mut recent, &key, index));
         recent.forget_through(9);
@@ -121,7 +122,8 @@ mod tests {
 
     #[test]
     fn beyond_its_limit_it_no_longer_reaches_back() {
-        let (mut recent, key) = (RecentWrites::default(), Bytes::from(vec![0; MAX_BYTES / 3]));
+        let mut recent = RecentWrites::default();
+        let key = Bytes::from(vec![0; MAX_BYTES / 3]);
         (1..=4).for_each(|index| write(&mut recent, &key, Some(index)));
         recent.forget_through(0);
         assert!(!recent.reaches_back_to(1) && recent.reaches_back_to(2));

@@ -121,7 +121,8 @@ mod tests {
     fn levels_and_actions_decide_what_is_checked_and_what_becomes_of_it() {
         use ValidationAction::{Error, Warn};
         use ValidationLevel::{Moderate, Off, Strict};
-        let (good, bad) = (doc! {"n": 1}, doc! {"n": "x"});
+        let good = doc! {"n": 1};
+        let bad = doc! {"n": "x"};
         // None: there is no validator; else the result of `check`, with errors as codes.
         let cases = [
             (Strict, Error, None, &good, Some(Ok(true))),

@@ -103,7 +103,8 @@ fn a_power_loss_keeps_what_was_synced() {
     for seed in 0..500u64 {
         let disk = disk();
         let file = fs(&disk).create(Path::new(STREAM)).unwrap();
-        let (mut all, mut synced) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut synced = 0;
         for i in 0..20u64 {
             let piece = vec![i as u8; ((seed * 7 + i * 31) % 900) as usize];
             file.append(&piece).unwrap();

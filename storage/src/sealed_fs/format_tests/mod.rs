@@ -68,7 +68,8 @@ fn read_stream(fs: &FileSystem, path: &str) -> Result<Vec<u8>, SealedFsError> {
 }
 
 fn read_rest(file: &mut dyn SequentialRead) -> Result<Vec<u8>, SealedFsError> {
-    let (mut all, mut buf) = (Vec::new(), [0u8; 1000]);
+    let mut all = Vec::new();
+    let mut buf = [0u8; 1000];
     loop {
         match file.read(&mut buf)? {
             0 => return Ok(all),
@@ -101,7 +102,8 @@ fn synced_stream(disk: &SimDisk) -> Vec<u8> {
 
 /// Physical ranges of the frames of a stream file.
 fn frames(whole: &[u8]) -> Vec<std::ops::Range<usize>> {
-    let (mut at, mut out) = (80, Vec::new());
+    let mut at = 80;
+    let mut out = Vec::new();
     while at < whole.len() {
         let len = u32::from_le_bytes(whole[at..at + 4].try_into().unwrap()) as usize;
         out.push(at..at + 44 + len);

@@ -84,7 +84,8 @@ impl SegmentReader {
 
     /// Adds the plaintext of the next frame; false if there is no valid one.
     fn read_frame(&mut self) -> Result<bool> {
-        let (Segment { file, path, .. }, offset) = (&*self.segment, self.next.offset);
+        let Segment { file, path, .. } = &*self.segment;
+        let offset = self.next.offset;
         let bytes = self.window.get(&**file, path, offset, FRAME_HEAD)?;
         let Some(head) = FrameHead::decode(bytes, offset) else { return Ok(false) };
         let frame = self.window.get(&**file, path, offset, FRAME_OVERHEAD + head.len as usize)?;

@@ -34,7 +34,8 @@ fn create(disk: &SimDisk, keys: Option<&dyn KeySource>) -> (Arc<Segment>, Segmen
 
 fn read_all(disk: &SimDisk, keys: Option<&dyn KeySource>) -> Result<(Vec<String>, SegmentReader)> {
     let segment = Segment::open(disk, keys, PATH.into(), OpenMode::Edit)?.expect("it was synced");
-    let (mut reader, mut records) = (SegmentReader::new(Arc::new(segment)), Vec::new());
+    let mut reader = SegmentReader::new(Arc::new(segment));
+    let mut records = Vec::new();
     while let Some(record) = reader.next_or_end()? {
         records.push(prost::Message::decode(record).unwrap());
     }
@@ -90,7 +91,8 @@ fn most_small_syncs_leave_the_size_of_the_file_as_it_is() {
 
 #[test]
 fn a_segment_is_refused_in_the_other_form() {
-    let (disk, key) = (SimDisk::new(1 << 20), key());
+    let disk = SimDisk::new(1 << 20);
+    let key = key();
     create(&disk, Some(&key)).1.sync().unwrap();
     assert!(matches!(read_all(&disk, None), Err(SealedFsError::SealedButPlain { .. })));
     create(&disk, None).1.sync().unwrap();

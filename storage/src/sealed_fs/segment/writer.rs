@@ -53,7 +53,8 @@ impl SegmentWriter {
     /// Continues after the last whole record of `reader`, which has reached the end. Makes all that it read durable, and
     /// cuts off the rest, so that old frames can't reappear after new ones.
     pub(crate) fn resume(reader: SegmentReader) -> Result<Self> {
-        let (segment, end) = (&reader.segment, reader.whole.offset);
+        let segment = &reader.segment;
+        let end = reader.whole.offset;
         // After a failed sync, Linux serves pages from its cache that it will never store, unless they are written again.
         let mut buffer = vec![0; MAX_FRAME];
         for at in (reader.synced..end).step_by(MAX_FRAME) {
@@ -154,7 +155,8 @@ impl SegmentWriter {
     }
 
     fn write_frames(&mut self) -> Result<()> {
-        let (length, end) = (self.buffer.len(), self.position());
+        let length = self.buffer.len();
+        let end = self.position();
         // As much again as the file has: that of an idle member stays small. Marks follow large writes too.
         if end > self.size && self.is_dirty && length <= SMALL_WRITE {
             self.buffer.resize(length + usize::try_from(end).unwrap_or(ZEROS_AHEAD).min(ZEROS_AHEAD), 0);

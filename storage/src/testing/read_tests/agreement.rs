@@ -134,7 +134,8 @@ fn difference(found: &Result<Vec<Bson>, i32>, expected: &Result<Vec<Bson>, i32>)
         return format!("found {:?}, expected {:?}", short(found), short(expected));
     };
     let place = found.iter().zip(expected).take_while(|(a, b)| a == b).count();
-    let (one, other) = (found.get(place), expected.get(place));
+    let one = found.get(place);
+    let other = expected.get(place);
     format!("{} and {} documents, at {place} {one:?} in place of {other:?}", found.len(), expected.len())
 }
 
@@ -155,8 +156,8 @@ fn compare(reads: &Reads, rng: &mut ChaCha8Rng) {
     );
     let indexed = FindQuery { collection: "indexed".to_owned(), ..query.clone() };
     let batch = rng.random_range(1..40);
-    let (mut expected, mut found) =
-        (all(reads.find(query.clone(), 1000)), all(reads.find(indexed.clone(), batch)));
+    let mut expected = all(reads.find(query.clone(), 1000));
+    let mut found = all(reads.find(indexed.clone(), batch));
     if !sorts {
         let by_value = |found: &mut Vec<Bson>| found.sort_by_cached_key(|found| format!("{found:?}"));
         let _ = (expected.as_mut().map(by_value), found.as_mut().map(by_value));
@@ -174,7 +175,8 @@ fn compare(reads: &Reads, rng: &mut ChaCha8Rng) {
         values.sort_by(coffer_document::compare);
         values
     };
-    let (found, expected) = (distinct(&indexed), distinct(&query));
+    let found = distinct(&indexed);
+    let expected = distinct(&query);
     let same = found.len() == expected.len()
         && found.iter().zip(&expected).all(|(a, b)| coffer_document::compare(a, b).is_eq());
     assert!(same, "distinct {key} of {filter}: {found:?}, expected {expected:?}");
@@ -268,8 +270,9 @@ fn agree(feature: u32) {
     reads.run(create_indexes(reads.db, "indexed", &rest));
     assert!(build_all(&mut reads.node, 30).error.is_none());
     for _ in 0..60 {
-        let (filter, field, value) =
-            (doc! {"_id": rng.random_range(0..200)}, *["a", "u", "d.e"].choose(rng).unwrap(), scalar(rng));
+        let filter = doc! {"_id": rng.random_range(0..200)};
+        let field = *["a", "u", "d.e"].choose(rng).unwrap();
+        let value = scalar(rng);
         for collection in ["indexed", "plain"] {
             let change = doc! {"$set": {field: value.clone()}};
             let action = match value {

@@ -131,7 +131,8 @@ fn explained_writes_end() {
 #[test]
 fn measures_checks_and_hashes_end() {
     let reads = reads();
-    let (engine, database) = (&reads.node.engine, DatabaseId(reads.db));
+    let engine = &reads.node.engine;
+    let database = DatabaseId(reads.db);
     let cancel = || Cancel::after(LOOKS);
     assert_ends("stats of a collection", engine.statistics().collection_stats(database, "c", &cancel()));
     assert_ends("stats of a database", engine.statistics().database_stats(database, &cancel()));

@@ -27,8 +27,8 @@ fn orders() -> Reads {
     ];
     reads.index("c", &indexes);
     let order = |n: i32| {
-        let (status, country) =
-            (if n % 50 == 7 { "held" } else { "sent" }, if n % 30 == 0 { "IS" } else { "US" });
+        let status = if n % 50 == 7 { "held" } else { "sent" };
+        let country = if n % 30 == 0 { "IS" } else { "US" };
         doc! {"_id": -n, "status": status, "country": country, "at": n, "total": n * 7919 % ORDERS, "shop": n % 5, "gift": n % 4}
     };
     reads.insert("c", &(0..ORDERS).map(order).collect::<Vec<_>>());
@@ -166,7 +166,8 @@ fn updates_use_indexes_whose_keys_they_change_and_meet_no_document_twice() {
         let action = UpdateDocuments { multi: true, ..update(reads.db, "c", filter.clone(), change) };
         let explained = Operation::Write(Box::new(command(action.clone())), Cancel::default());
         assert_eq!(examined(&reads, explained), expected, "{filter}");
-        let (mut after, mut modified) = (Vec::new(), 0);
+        let mut after = Vec::new();
+        let mut modified = 0;
         for part in 0.. {
             assert!(part <= matches / 20, "{filter} takes too many windows");
             let command = command(UpdateDocuments { window: window(&after, 50), ..action.clone() });

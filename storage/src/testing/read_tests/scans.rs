@@ -70,7 +70,8 @@ fn merged_scans_continue_behind_their_heads() {
     expected.sort_by_key(|document| document.get_i32("at").unwrap());
     for direction in [1, -1] {
         for batch in [1, 2, 7, usize::MAX] {
-            let (filter, sort) = (doc! {"n": {"$in": Vec::from_iter(-1..9)}}, Some(doc! {"at": direction}));
+            let filter = doc! {"n": {"$in": Vec::from_iter(-1..9)}};
+            let sort = Some(doc! {"at": direction});
             let meter = Meter::start();
             let found =
                 meter.clone().during(|| reads.find(FindQuery { filter, sort, ..reads.query("c") }, batch));
@@ -86,9 +87,10 @@ fn a_skip_in_merged_scans_fetches_nothing() {
     let mut reads = Reads::new();
     reads.insert("c", &documents());
     reads.index("c", &[doc! {"n": 1, "_id": 1}]);
-    let (filter, sort) = (doc! {"n": {"$in": Vec::from_iter(0..7)}}, Some(doc! {"_id": 1}));
-    let (query, meter) =
-        (FindQuery { filter, sort, skip: 200, limit: 10, ..reads.query("c") }, Meter::start());
+    let filter = doc! {"n": {"$in": Vec::from_iter(0..7)}};
+    let sort = Some(doc! {"_id": 1});
+    let query = FindQuery { filter, sort, skip: 200, limit: 10, ..reads.query("c") };
+    let meter = Meter::start();
     assert!(meter.clone().during(|| reads.find(query, 3)).unwrap() == documents()[200..210]);
     assert_eq!(meter.read().documents, 10);
 }
@@ -105,9 +107,10 @@ fn a_page_goes_on_behind_what_its_trial_has_tested() {
         // A lead has no room for the matches of the last two.
         for (skip, limit) in [(0, 1), (0, 20), (100, 20), (0, 900), (900, 20)] {
             for batch in [1, 7, usize::MAX] {
-                let (filter, sort) = (doc! {"is": true}, Some(doc! {"at": direction}));
-                let (query, meter) =
-                    (FindQuery { filter, sort, skip, limit, ..reads.query("c") }, Meter::start());
+                let filter = doc! {"is": true};
+                let sort = Some(doc! {"at": direction});
+                let query = FindQuery { filter, sort, skip, limit, ..reads.query("c") };
+                let meter = Meter::start();
                 let page = &expected[skip as usize..][..limit as usize];
                 assert!(
                     meter.clone().during(|| reads.find(query, batch)).unwrap() == page,
@@ -199,7 +202,8 @@ fn an_expression_sees_only_what_plain_conditions_and_earlier_expressions_accept(
 #[test]
 fn a_small_sample_reads_few_documents_and_favours_none() {
     let (reads, all) = with_gaps();
-    let (meter, mut times) = (Meter::start(), [0; 600]);
+    let meter = Meter::start();
+    let mut times = [0; 600];
     for seed in 0..2000 {
         let mut query = AggregateQuery::new(DatabaseId(reads.db), "c", vec![doc! {"$sample": {"size": 4}}]);
         query.variables = Arc::new(Variables::new(DateTime::from_millis(0), seed));

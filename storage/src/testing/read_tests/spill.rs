@@ -119,7 +119,8 @@ fn a_page_of_large_documents_needs_no_memory_for_them() {
     reads.insert("large", &documents);
     documents.sort_by_key(|document| document.get_i32("rank").unwrap());
     for projection in [None, Some(doc! {"rank": 1, "text": 1})] {
-        let (sort, all) = (Some(doc! {"rank": 1}), reads.query("large"));
+        let sort = Some(doc! {"rank": 1});
+        let all = reads.query("large");
         let page = FindQuery { sort, projection, skip: 30, limit: 20, allow_disk_use: false, ..all };
         assert!(reads.find(page, 3).unwrap() == documents[30..50]);
     }

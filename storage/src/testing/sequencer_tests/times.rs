@@ -49,7 +49,8 @@ fn current_date_is_that_of_the_evaluation_and_now_that_of_the_call() {
     leader.node.run(insert(leader.db, "c", &[doc! {"_id": 1}]));
     let filter = doc! {"$expr": {"$eq": ["$$NOW", DateTime::from_millis(BEGAN_MS)]}};
     let touch = Action::Update(update(leader.db, "c", filter, doc! {"$currentDate": {"at": true}}));
-    let (mut request, before) = (leader.request([touch], Grouping::Alone), DateTime::now());
+    let mut request = leader.request([touch], Grouping::Alone);
+    let before = DateTime::now();
     request.commands[0].now_ms = BEGAN_MS;
     let (proposal, _) = proposed(leader.node.sequence(&mut leader.sequencer, &request));
     leader.commit(proposal);

@@ -47,7 +47,8 @@ impl Leader {
         mut action: Action,
         mut between: impl FnMut(&mut Self) -> bool,
     ) -> CommandResult {
-        let (mut total, mut continuation) = (CommandResult::default(), Continuation::default());
+        let mut total = CommandResult::default();
+        let mut continuation = Continuation::default();
         loop {
             let mut request = Request {
                 continuation: continuation.clone(),
@@ -94,7 +95,8 @@ fn pay(db: u64, filter: Document) -> UpdateDocuments {
 fn a_document_that_matches_throughout_is_changed_exactly_once() {
     seeds::each(12, |seed| {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let (count, has_arrays) = ([30, 150, 700][seed as usize % 3], seed % 2 == 0);
+        let count = [30, 150, 700][seed as usize % 3];
+        let has_arrays = seed % 2 == 0;
         // Always within the filter.
         let keys = |rng: &mut ChaCha8Rng| {
             let length = rng.random_range(1..4);
@@ -160,7 +162,8 @@ fn few_documents_that_fill_a_window_are_changed_exactly_once() {
 #[test]
 fn the_windows_of_a_statement_share_one_reading_of_the_index() {
     let documents = (0..1500).map(|id| doc! {"_id": id, "a": id % 10, "paid": 0});
-    let (mut leader, meter) = (Leader::with_indexes(&["a"], documents), Meter::start());
+    let mut leader = Leader::with_indexes(&["a"], documents);
+    let meter = Meter::start();
     let action = Action::Update(pay(leader.db, doc! {"a": 3}));
     assert_eq!(meter.clone().during(|| leader.run_windows(action, |_| false)).matched, 150);
     let read = meter.read();

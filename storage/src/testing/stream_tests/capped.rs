@@ -74,7 +74,8 @@ fn a_conversion_evicts_in_parts() {
     let mut member = Member::new();
     let database_id = member.a;
     member.insert(database_id, "c", 0..20_000);
-    let (name, cap_bytes) = ("c".to_owned(), Some(2 * SMALL));
+    let name = "c".to_owned();
+    let cap_bytes = Some(2 * SMALL);
     let convert = ModifyCollection { database_id, name, cap_bytes, converts: true, ..Default::default() };
     member.node.run(Action::ModifyCollection(convert));
     assert!(!member.node.engine.databases().close_idle(DatabaseId(database_id)).unwrap(), "it has work");

@@ -72,8 +72,8 @@ fn a_question_in_the_middle_of_a_batch_spoils_no_later_answer() {
     member.insert_at(NOON, 0);
     let first = member.node.engine.databases().published_index() + 1;
     let entries = Vec::from_iter((1..=50).map(|id| {
-        let (action, now_ms) =
-            (Some(insert(member.a, "c", &[doc! {"_id": id}])), (i64::from(NOON) + id) * 1000);
+        let action = Some(insert(member.a, "c", &[doc! {"_id": id}]));
+        let now_ms = (i64::from(NOON) + id) * 1000;
         let command = Command {
             format: wire::FORMAT,
             feature: member.node.feature,
@@ -126,7 +126,8 @@ fn the_clock_waits_until_all_members_have_it() {
     node.engine.applier().apply(&blank).unwrap();
     let since = Feature::ClusterClock.since();
     for (name, feature, second) in [("old", since - 1, 1), ("new", since, NOON)] {
-        let (action, now_ms) = (Some(create_database(name)), i64::from(NOON) * 1000);
+        let action = Some(create_database(name));
+        let now_ms = i64::from(NOON) * 1000;
         node.run_command(Command { format: wire::FORMAT, feature, now_ms, action, ..Command::default() });
         assert_eq!(node.engine.databases().cluster_time().timestamp().time, second);
     }

@@ -29,8 +29,13 @@ fn a_bulk_insert_is_stored_once_and_counts_whole_for_the_retention() {
 
 #[test]
 fn inserts_keep_their_documents_through_changes_and_drops_until_they_are_trimmed() {
-    let (mut member, mut random) = (Member::new(), coffer_testkit::seeded());
-    let (a, mut inserted, mut trimmed, mut next_id, mut saved) = (member.a, Vec::new(), 0, 0, 0);
+    let mut member = Member::new();
+    let mut random = coffer_testkit::seeded();
+    let a = member.a;
+    let mut inserted = Vec::new();
+    let mut trimmed = 0;
+    let mut next_id = 0;
+    let mut saved = 0;
     let drop_of = |name: &str| Action::DropCollection(DropCollection { database_id: a, name: name.into() });
     for step in 0..300 {
         let name = ["c", "d"][random.random_range(0..2)];

@@ -45,7 +45,8 @@ fn conversion(database_id: u64) -> Action {
 
 /// A leader with the key, and a database that awaits its conversion. That has documents in a file and in memory.
 fn leader(dir: &Path) -> (TestNode, Owner, u64) {
-    let (mut node, owner) = (TestNode::open(dir, 1), Owner::new(dir));
+    let mut node = TestNode::open(dir, 1);
+    let owner = Owner::new(dir);
     let blank = node.append(EntryPayload::Blank);
     node.engine.applier().apply(&blank).unwrap();
     let database = node.run(create_database("acme_shop")).database_id;
@@ -72,7 +73,8 @@ fn settle(node: &mut TestNode) {
 
 /// How many files of a database the member's own keys open.
 fn open_alone(node: &TestNode, database: u64) -> usize {
-    let (id, disk) = (DatabaseId(database), &**node.engine.databases().opener().disk());
+    let id = DatabaseId(database);
+    let disk = &**node.engine.databases().opener().disk();
     let keys = RingKeys::new(node.keyring.clone(), KeyOwner::Database(id));
     let files = sealed_files(disk, &node.engine.databases().dir(id)).unwrap();
     files.iter().filter(|file| matches!(check_header(disk, &keys, &file.path), Ok(Some(_)))).count()
@@ -111,7 +113,8 @@ fn it_is_converted_under_a_cursor_and_a_stream_and_leaves_no_earlier_file_entry_
     settle(&mut node);
     assert_eq!((tenants.status(ACME).converting, open_alone(&node, database)), (0, 0));
     assert_eq!((engine.keys().last_unshredded(), node.keyring.versions(KeyOwner::Raft).len()), (None, 1));
-    let (before, caches) = (hashes(&node, database), &engine.databases().opener().caches);
+    let before = hashes(&node, database);
+    let caches = &engine.databases().opener().caches;
     assert!(caches.bytes() > 200_000);
     revoke(&node);
     caches.balance();
@@ -124,7 +127,8 @@ fn it_is_converted_under_a_cursor_and_a_stream_and_leaves_no_earlier_file_entry_
 #[test]
 fn a_member_without_the_key_and_one_with_a_snapshot_are_converting_until_they_have_it() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, owner, database), mut second) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut second = TestNode::open(dir.path(), 2);
     let earlier = view(&leader);
     leader.run(conversion(database));
     let scanned = earlier.scan(DatabaseId(database), |_, _| Ok::<_, StorageError>(()));
@@ -167,12 +171,14 @@ fn a_power_failure_at_any_sync_of_a_conversion_loses_nothing() {
     let first = leader.next_id().index as usize;
     leader.run(conversion(database));
     write(&mut leader, database, 3);
-    let (log, expected) = (entries(&leader, 0), hashes(&leader, database));
+    let log = entries(&leader, 0);
+    let expected = hashes(&leader, database);
     for number in 0.. {
         // The keystore is on the same disk.
         let open = |disk: &SimDisk| {
             let disk = Arc::new(disk.clone());
-            let (cmk, path) = (&owner.service, Path::new("/m/keyring/keystore.json"));
+            let cmk = &owner.service;
+            let path = Path::new("/m/keyring/keystore.json");
             let keyring = cmk.keyring(path, leader.keyring.cluster_id().clone(), MemberId(2), disk.clone());
             let options = StorageOptions { disk, ..StorageOptions::small("/m") };
             TestNode::try_open_with(options, futures::executor::block_on(keyring).unwrap()).unwrap()

@@ -28,7 +28,8 @@ fn a_power_failure_at_any_sync_loses_no_section() {
     let (mut leader, owner, database) = leader(dir.path());
     let first = leader.next_id().index as usize;
     (0..SCRIPT.matches('w').count() as i32).for_each(|id| write(&mut leader, database, id));
-    let (log, expected) = (entries(&leader, 0), hashes(&leader, database));
+    let log = entries(&leader, 0);
+    let expected = hashes(&leader, database);
     for number in 0.. {
         let own = tempfile::tempdir().unwrap();
         let open = |disk: &SimDisk| {
@@ -39,9 +40,11 @@ fn a_power_failure_at_any_sync_loses_no_section() {
             TestNode::try_open_with(options, keyring(own.path(), 2)).unwrap()
         };
         let disk = SimDisk::new(1 << 30);
-        let (mut node, mut log) = (open(&disk), log.iter());
+        let mut node = open(&disk);
+        let mut log = log.iter();
         let mut next = |node: &mut TestNode| {
-            let (entry, failed) = (log.next().unwrap(), |error| StorageError::io("append", error));
+            let entry = log.next().unwrap();
+            let failed = |error| StorageError::io("append", error);
             futures::executor::block_on(node.log.append([entry.clone()], IOFlushed::noop()))
                 .map_err(failed)?;
             node.log.sync().map_err(failed)?;
@@ -109,8 +112,8 @@ fn files_that_may_be_ahead_are_not_served_before_the_log_is_applied() {
 fn a_damaged_backlog_keeps_its_database_locked_and_the_member_running() {
     for is_swapped in [false, true] {
         let dir = tempfile::tempdir().unwrap();
-        let ((mut leader, owner, database), mut follower) =
-            (leader(dir.path()), TestNode::open(dir.path(), 2));
+        let (mut leader, owner, database) = leader(dir.path());
+        let mut follower = TestNode::open(dir.path(), 2);
         for id in 0..3 {
             write(&mut leader, database, id);
             replicate(&leader, &mut follower);
@@ -136,7 +139,8 @@ fn a_damaged_backlog_keeps_its_database_locked_and_the_member_running() {
 #[test]
 fn locks_and_checkpoints_beside_the_entries_lose_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, owner, database), mut follower) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
     (0..400).for_each(|id| write(&mut leader, database, id));
     entries(&leader, 0).into_iter().for_each(|entry| follower.append_entry(entry));
     follower.commit();

@@ -20,7 +20,8 @@ fn a_key_is_evicted_only_if_nobody_uses_it_and_comes_back_for_the_next_request()
     let dir = tempfile::tempdir().unwrap();
     let (mut node, owner, database) = leader(dir.path());
     write(&mut node, database, 1);
-    let (tenants, before) = (node.engine.tenants(), hashes(&node, database));
+    let tenants = node.engine.tenants();
+    let before = hashes(&node, database);
     assert!(!tenants.evict(ACME, Instant::now()), "its database is open");
     assert!(node.engine.databases().close_idle(DatabaseId(database)).unwrap());
     let earlier = Instant::now();
@@ -45,7 +46,8 @@ fn a_key_is_evicted_only_if_nobody_uses_it_and_comes_back_for_the_next_request()
 #[test]
 fn a_write_a_stream_and_old_events_each_ask_for_the_key() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, owner, database), mut follower) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
     write(&mut leader, database, 1);
     replicate(&leader, &mut follower);
     assert_eq!(follower.engine.tenants().wanted().take(), [ACME].into());

@@ -24,7 +24,8 @@ pub(super) fn send(from: &TestNode, to: &TestNode) {
 #[test]
 fn a_database_passes_through_members_that_never_had_its_key() {
     let dir = tempfile::tempdir().unwrap();
-    let ((mut leader, owner, database), mut second) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut second = TestNode::open(dir.path(), 2);
     let unwritten = leader.run(create_database("acme_empty")).database_id;
     // In its own files, in a file of its backlog, and in memory.
     for id in 0..3 {
@@ -73,7 +74,8 @@ fn the_image_of_an_open_database_is_exact_beside_writes_and_outlives_a_revocatio
     let dir = tempfile::tempdir().unwrap();
     let (mut leader, owner, database) = leader(dir.path());
     write(&mut leader, database, -1);
-    let (engine, first) = (leader.engine.clone(), leader.engine.databases().published_index());
+    let engine = leader.engine.clone();
+    let first = leader.engine.databases().published_index();
     let offered = view(&leader);
     let whole = std::thread::scope(|scope| {
         let images = scope.spawn(|| offered.with_images().unwrap());

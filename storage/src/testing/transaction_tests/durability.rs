@@ -24,13 +24,15 @@ const TRANSFERS: i32 = 6;
 
 /// Moves 1 from `a` to `b`, and flushes some of the three databases that a commit writes to.
 fn transfer(leader: &mut Leader, number: i32, acknowledged: &mut i32) -> Result<(), StorageError> {
-    let (engine, mut transaction) = (leader.node.engine.clone(), leader.begin(Isolation::Snapshot));
+    let engine = leader.node.engine.clone();
+    let mut transaction = leader.begin(Isolation::Snapshot);
     for (database, amount) in [(leader.a, -1), (leader.b, 1)] {
         let action = Action::Update(update(database, "c", doc! {"_id": 1}, doc! {"$inc": {"n": amount}}));
         assert!(transaction.write(engine.transactions(), &command(action))?.is_ok());
     }
     let payload = EntryPayload::Normal(leader.propose(transaction)?);
-    let (log_id, failed) = (leader.node.next_id(), |error| StorageError::io("append", error));
+    let log_id = leader.node.next_id();
+    let failed = |error| StorageError::io("append", error);
     futures::executor::block_on(leader.node.log.append([Entry { log_id, payload }], IOFlushed::noop()))
         .map_err(failed)?;
     leader.node.log.sync().map_err(failed)?;
@@ -57,10 +59,12 @@ fn transfers_keep_their_total_after_a_power_failure_at_every_sync() {
             TestNode::try_open_with(options, keyring(dir.path(), 1)).unwrap()
         };
         let disk = SimDisk::new(1 << 30);
-        let (mut leader, mut acknowledged) = (Leader::on(open(&disk)), 0);
+        let mut leader = Leader::on(open(&disk));
+        let mut acknowledged = 0;
         disk.cut_power_at_sync(disk.sync_count() + number / 2, number % 2 == 1);
         let ended = (1..=TRANSFERS).try_for_each(|number| transfer(&mut leader, number, &mut acknowledged));
-        let (was_cut, Leader { node, a, b, .. }) = (disk.is_off(), leader);
+        let was_cut = disk.is_off();
+        let Leader { node, a, b, .. } = leader;
         assert!(was_cut || ended.is_ok(), "{ended:?}");
         node.crash();
 
@@ -82,8 +86,8 @@ fn transfers_keep_their_total_after_a_power_failure_at_every_sync() {
 #[test]
 fn each_part_of_an_archived_commit_has_only_its_own_database() {
     let (mut leader, _dir) = Leader::new();
-    let (mut transaction, secrets) =
-        (leader.begin(Isolation::Snapshot), [(leader.a, "of-first"), (leader.b, "of-second")]);
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    let secrets = [(leader.a, "of-first"), (leader.b, "of-second")];
     for (database, secret) in secrets {
         leader.write(&mut transaction, set(database, 1, doc! {"secret": secret})).unwrap();
     }
@@ -109,7 +113,8 @@ fn each_part_of_an_archived_commit_has_only_its_own_database() {
 fn a_commit_is_on_record_for_half_an_hour_and_wakes_no_watcher_of_system_records() {
     const MINUTE: i64 = 60_000;
     let (mut leader, _dir) = Leader::new();
-    let (engine, changes) = (leader.node.engine.clone(), leader.node.engine.system().changes());
+    let engine = leader.node.engine.clone();
+    let changes = leader.node.engine.system().changes();
     let records = || engine.databases().admin().unwrap().with_prefix(crate::instance::Key::COMMITS).count();
     for (minute, kept) in [(29, 1), (59, 2), (60, 2), (200, 1)] {
         let mut transaction = leader.begin(Isolation::Snapshot);

@@ -101,7 +101,8 @@ async fn list(call: Call, (): ()) -> Result<Page<Restore>> {
 }
 
 async fn get(call: Call, (): ()) -> Result<Restore> {
-    let (id, status) = (parse_id(call.path.get("jobId"), "restore")?, reader(&call).await?.show().await?);
+    let id = parse_id(call.path.get("jobId"), "restore")?;
+    let status = reader(&call).await?.show().await?;
     let job = status.restores.into_iter().find(|job| job.id == id);
     job.map(Restore::from).ok_or_else(|| Problem::not_found("RESOURCE_NOT_FOUND", "restore"))
 }

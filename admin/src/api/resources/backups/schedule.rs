@@ -65,8 +65,8 @@ struct Policy {
 
 async fn get(call: Call, (): ()) -> Result<Schedule> {
     let status = reader(&call).await?.show().await?;
-    let (cluster, policy) =
-        (call.scope.project()?.cluster(call.path.get("clusterName"))?, status.policy.unwrap_or_default());
+    let cluster = call.scope.project()?.cluster(call.path.get("clusterName"))?;
+    let policy = status.policy.unwrap_or_default();
     Ok(Schedule {
         cluster_id: cluster.id,
         cluster_name: cluster.name.clone(),

@@ -121,7 +121,8 @@ async fn delete(mut call: Call, (): ()) -> Result<()> {
 }
 
 async fn find(call: &Call, id: u64) -> Result<Snapshot> {
-    let (id, (snapshots, why)) = (id_text(id), all(call).await?);
+    let id = id_text(id);
+    let (snapshots, why) = all(call).await?;
     let absent =
         || why.map_or_else(|| Problem::not_found("RESOURCE_NOT_FOUND", "backup"), |why| unreadable(&why));
     snapshots.into_iter().find(|snapshot| snapshot.id == id).ok_or_else(absent)

@@ -21,7 +21,8 @@ pub async fn run(cx: &mut Context, args: Alerts) -> Result<(), Failure> {
     match args.command {
         Some(AlertsCommand::Ack { id, by }) => acknowledge(cx, &id, &by).await,
         None => {
-            let (asked_ms, reports) = (now_ms(), cx.client.admin().status_all().await);
+            let asked_ms = now_ms();
+            let reports = cx.client.admin().status_all().await;
             let endpoints = choose(&reports, args.members, Otherwise::Every)?;
             let keys = cx.client.key_admin();
             let asked = ask(&endpoints, async |endpoint| keys.alerts(&endpoint, args.history).await).await;

@@ -16,7 +16,8 @@ use crate::table::{grouped, listed};
 /// `coffer audit verify`: exits with status 1 if a log is invalid, and with 3 if one could not be checked.
 pub async fn verify(cx: &mut Context, members: Members) -> Result<(), Failure> {
     let endpoints = chosen(cx, members, Otherwise::First).await?;
-    let (keys, asked_ms) = (cx.client.key_admin(), now_ms());
+    let keys = cx.client.key_admin();
+    let asked_ms = now_ms();
     let mut asked = ask(&endpoints, async |endpoint| keys.verify_audit(&endpoint).await).await;
     asked.answers.sort_by_key(|(_, answer)| answer.member_id);
     let text: String =

@@ -71,7 +71,8 @@ fn model(write: Document, position: usize) -> Result<WriteModel, Failure> {
     let model = match kind.as_str() {
         "insertOne" => WriteModel::InsertOne(document("document")?),
         "replaceOne" => {
-            let (filter, replacement) = (document("filter")?, document("replacement")?);
+            let filter = document("filter")?;
+            let replacement = document("replacement")?;
             WriteModel::ReplaceOne { filter, replacement, upsert }
         }
         "deleteOne" => WriteModel::DeleteOne(document("filter")?),

@@ -48,7 +48,8 @@ pub fn run(Certs { dir, command }: Certs, output: &mut Output) -> Result<(), Fai
         }
         CertsCommand::Revoke { file } => {
             Authority::open(&dir)?.revoke(&file)?;
-            let (file, list) = (file.display().to_string(), dir.join(CRL_FILE).display().to_string());
+            let file = file.display().to_string();
+            let list = dir.join(CRL_FILE).display().to_string();
             let text = format!("revoked {file}; copy {list} to tls.crl of every member");
             return Ok(output.print(text, &json!({ "revoked": file, "list": list }))?);
         }
@@ -70,8 +71,8 @@ fn all_in(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn show(files: &[PathBuf], output: &mut Output) -> Result<(), Failure> {
-    let (mut rows, mut json) =
-        (table(&["FILE", "SUBJECT", "HOSTS", "VALID UNTIL", "DAYS LEFT"], &[4]), Vec::new());
+    let mut rows = table(&["FILE", "SUBJECT", "HOSTS", "VALID UNTIL", "DAYS LEFT"], &[4]);
+    let mut json = Vec::new();
     let date = |time| humantime::format_rfc3339_seconds(time).to_string();
     for path in files {
         for certificate in Certificate::read(path)? {

@@ -26,7 +26,8 @@ struct Answer {
 pub async fn run(cx: &mut Context, args: Hash) -> Result<(), Failure> {
     let admin = cx.client.admin();
     let reports = admin.status_all().await;
-    let (asked, asked_ms) = (reports.len(), now_ms());
+    let asked = reports.len();
+    let asked_ms = now_ms();
     let members: Vec<(u64, String)> = reports
         .iter()
         .filter_map(|report| {

@@ -13,8 +13,8 @@ use crate::failure::Failure;
 use crate::table::{counted, documents, grouped};
 
 pub async fn run(cx: &mut Context, args: Queries) -> Result<(), Failure> {
-    let (endpoints, monitoring) =
-        (chosen(cx, args.members, Otherwise::Every).await?, cx.client.admin().monitoring());
+    let endpoints = chosen(cx, args.members, Otherwise::Every).await?;
+    let monitoring = cx.client.admin().monitoring();
     let request = QueriesRequest {
         database: args.database.unwrap_or_default(),
         id: args.shape.unwrap_or_default(),
@@ -35,8 +35,8 @@ pub async fn run(cx: &mut Context, args: Queries) -> Result<(), Failure> {
 }
 
 fn text(shape: &QueryShape) -> String {
-    let (namespace, each) =
-        (format!("{}.{}", shape.database, shape.collection), |total: u64| total.div_ceil(shape.calls.max(1)));
+    let namespace = format!("{}.{}", shape.database, shape.collection);
+    let each = |total: u64| total.div_ceil(shape.calls.max(1));
     let [total, mean, longest] =
         [shape.total_micros, each(shape.total_micros), shape.max_micros].map(Duration::from_micros);
     let mut lines = vec![
@@ -47,8 +47,8 @@ fn text(shape: &QueryShape) -> String {
         ),
     ];
     if !shape.plan.is_empty() {
-        let (keys, read) =
-            (counted(each(shape.keys_examined), "key"), documents(each(shape.documents_examined)));
+        let keys = counted(each(shape.keys_examined), "key");
+        let read = documents(each(shape.documents_examined));
         lines.push(format!(
             "  plan:  {}; a call examines {keys} and {read} for {}",
             shape.plan,
@@ -83,7 +83,8 @@ fn advised(shape: &QueryShape) -> Vec<AdvisedIndex> {
 
 fn command(shape: &QueryShape, index: &AdvisedIndex) -> String {
     if index.hidden {
-        let (collection, name) = (json!(shape.collection), json!(index.name));
+        let collection = json!(shape.collection);
+        let name = json!(index.name);
         let unhide = format!(r#"{{"collMod": {collection}, "index": {{"name": {name}, "hidden": false}}}}"#);
         return format!("coffer run-command {} {}", quoted(&shape.database), quoted(&unhide));
     }

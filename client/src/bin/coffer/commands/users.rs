@@ -22,7 +22,8 @@ pub async fn run(cx: &mut Context, args: User) -> Result<(), Failure> {
         User::Roles => return roles(cx).await,
         User::Whoami => return whoami(cx).await,
         User::Create { assignment, password } => {
-            let (mut command, account) = (with_roles("createUser", &assignment)?, assignment.account);
+            let mut command = with_roles("createUser", &assignment)?;
+            let account = assignment.account;
             if database(&account) != EXTERNAL {
                 command.insert("pwd", new_password(password.new_password_file.as_deref(), &account.name)?);
             }
@@ -93,7 +94,8 @@ fn print_users<'a>(
     users: impl Iterator<Item = (&'a Document, Vec<String>)>,
     none: &str,
 ) -> Result<(), Failure> {
-    let (mut rows, mut json) = (table(&["USER", "DATABASE", "ROLES"], &[]), Vec::new());
+    let mut rows = table(&["USER", "DATABASE", "ROLES"], &[]);
+    let mut json = Vec::new();
     for (user, roles) in users {
         rows.add_row([text(user, "user"), text(user, "db"), &roles.join(", ")]);
         json.push(json!({ "user": text(user, "user"), "db": text(user, "db"), "roles": roles }));
@@ -105,12 +107,13 @@ fn print_users<'a>(
 async fn roles(cx: &mut Context) -> Result<(), Failure> {
     let command = doc! { "rolesInfo": 1, "showBuiltinRoles": true, "showPrivileges": true };
     let reply = cx.client.database("admin").run_command(&command).await?;
-    let (mut lines, mut json) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut json = Vec::new();
     for role in documents(&reply, "roles") {
         let actions =
             documents(role, "privileges").flat_map(|privilege| privilege.get_array("actions")).flatten();
-        let (name, actions): (_, Vec<&str>) =
-            (text(role, "role"), actions.filter_map(Bson::as_str).collect());
+        let name = text(role, "role");
+        let actions: Vec<&str> = actions.filter_map(Bson::as_str).collect();
         lines.push(format!("{name}{}", if DATABASE_ROLES.contains(&name) { "@DB" } else { "" }));
         lines.extend(actions.chunks(6).map(|some| format!("    {}", some.join(" "))));
         json.push(json!({ "role": name, "actions": actions }));

@@ -36,7 +36,8 @@ pub async fn run(cx: &Context, args: Watch) -> Result<(), Failure> {
     if let Some(text) = &args.pipeline {
         pipeline.extend(stages(text)?);
     }
-    let (mut interrupted, printer) = (pin!(tokio::signal::ctrl_c().fuse()), Printer::start()?);
+    let mut interrupted = pin!(tokio::signal::ctrl_c().fuse());
+    let printer = Printer::start()?;
     let mut events = tokio::select! {
         Ok(()) = &mut interrupted => return Ok(()),
         opened = open(cx, &args, pipeline) => opened.map_err(explain)?,

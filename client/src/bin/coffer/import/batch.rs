@@ -78,7 +78,9 @@ impl<'a> Batch<'a> {
     }
 
     fn add_document(&mut self, document: Document, tally: &mut Tally) -> Result<(), Failure> {
-        let (args, position, id_field) = (self.args, self.position, self.args.id_field.as_deref());
+        let args = self.args;
+        let position = self.position;
+        let id_field = self.args.id_field.as_deref();
         let derived = derived_bytes(args, &document);
         self.bytes +=
             derived.as_ref().map_or_else(|| document.to_vec().map_or(0, |bytes| bytes.len()), Vec::len);

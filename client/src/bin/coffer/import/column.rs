@@ -147,7 +147,8 @@ fn binary(bytes: Vec<u8>) -> Bson {
 /// Decodes base32 (RFC 4648), with or without padding.
 fn base32(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len() * 5 / 8);
-    let (mut bits, mut count) = (0_u32, 0);
+    let mut bits = 0_u32;
+    let mut count = 0;
     for digit in text.trim_end_matches('=').bytes() {
         let value = match digit {
             b'A'..=b'Z' => digit - b'A',

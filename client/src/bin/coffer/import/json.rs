@@ -146,7 +146,8 @@ mod tests {
     /// The documents, why others were refused, and what ended it.
     fn read_all(text: &str, pointer: Option<&str>) -> (Vec<Document>, Vec<String>, Option<String>) {
         let steps = pointer.map(|pointer| steps(pointer).unwrap());
-        let (mut found, mut refused) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut refused = Vec::new();
         let mut take = |entry| {
             match entry {
                 Entry::Document(document) | Entry::Mended(document) => found.push(document),

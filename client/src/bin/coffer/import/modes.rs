@@ -36,7 +36,8 @@ pub async fn write(
         ImportMode::Delete => WriteModel::DeleteOne(filter),
     });
     let result = collection.bulk_write(writes, BulkWriteOptions { unordered: true }).await?;
-    let (upserted, refused) = (result.upserted_ids.len() as u64, result.errors.len() as u64);
+    let upserted = result.upserted_ids.len() as u64;
+    let refused = result.errors.len() as u64;
     let unchanged =
         (batch.len() as u64).saturating_sub(upserted + result.modified + result.deleted + refused);
     tally.inserted += upserted;

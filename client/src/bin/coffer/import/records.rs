@@ -61,7 +61,8 @@ impl<R: Read> Records<R> {
         most: usize,
         wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<Vec<Vec<u8>>, String> {
-        let (mut lines, mut at) = (Vec::<Vec<u8>>::new(), 0);
+        let mut lines = Vec::<Vec<u8>>::new();
+        let mut at = 0;
         while lines.len() < most && lines.last().is_none_or(|line| wanted(line)) && self.byte(at)?.is_some() {
             let end = self.until(at, |_| false)?;
             lines.push(self.slice(at, end).to_vec());
@@ -90,7 +91,8 @@ impl<R: Read> Records<R> {
         if self.byte(0)?.is_none() {
             return Ok(None);
         }
-        let (mut record, mut at) = (Record { line: self.line, cells: Vec::new(), fault: None }, 0);
+        let mut record = Record { line: self.line, cells: Vec::new(), fault: None };
+        let mut at = 0;
         loop {
             let (cell, end) = self.cell(at, &mut record.fault)?;
             record.cells.push(String::from_utf8(cell).map_err(|_| {
@@ -117,7 +119,8 @@ impl<R: Read> Records<R> {
 
     /// The value at `at`, and the offset after it.
     fn cell(&mut self, at: usize, fault: &mut Option<&'static str>) -> Result<(Vec<u8>, usize), String> {
-        let (delimiter, open) = (self.delimiter, if self.is_padded { self.after_spaces(at)? } else { at });
+        let delimiter = self.delimiter;
+        let open = if self.is_padded { self.after_spaces(at)? } else { at };
         if fault.is_none() && self.byte(open)? == Some(b'"') {
             match self.quoted(open + 1)? {
                 Quoted::Closed(value, end) => return Ok((value, end)),
@@ -126,7 +129,8 @@ impl<R: Read> Records<R> {
                     *fault = Some(STRAY_QUOTE)
                 }
                 Quoted::Stray(quote) => {
-                    let (opened, stray) = (self.line_of(open), self.line_of(quote));
+                    let opened = self.line_of(open);
+                    let stray = self.line_of(quote);
                     return Err(format!("unclosed quote in line {opened}, or in line {stray} {STRAY_QUOTE}"));
                 }
                 Quoted::Unclosed => return Err(format!("unclosed quote in line {}", self.line_of(open))),
@@ -138,7 +142,8 @@ impl<R: Read> Records<R> {
     }
 
     fn quoted(&mut self, mut at: usize) -> Result<Quoted, String> {
-        let (mut value, mut spans_lines) = (Vec::new(), false);
+        let mut value = Vec::new();
+        let mut spans_lines = false;
         while at < MAX_ROW_BYTES
             && let Some(byte) = self.byte(at)?
         {

@@ -276,7 +276,8 @@ mod tests {
     use super::*;
 
     fn read_all(text: &str, form: &TableForm) -> Result<(Vec<Document>, Vec<String>), String> {
-        let (mut found, mut refused) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut refused = Vec::new();
         let mut take = |entry| {
             match entry {
                 Entry::Document(document) | Entry::Mended(document) => found.push(document),
@@ -351,7 +352,8 @@ mod tests {
 
     #[test]
     fn what_is_likely_misread_is_named() {
-        let (csv, tsv) = (TableForm::default(), TableForm { delimiter: Some(b'\t'), ..TableForm::default() });
+        let csv = TableForm::default();
+        let tsv = TableForm { delimiter: Some(b'\t'), ..TableForm::default() };
         for (text, form, note) in [
             ("item;cost\nx;2,5\ny;3\n", &csv, "in the column 'cost', cells like 4,5"),
             ("item,stock\nx,80\ny,\"2,100.5\"\n", &csv, "in the column 'stock'"),

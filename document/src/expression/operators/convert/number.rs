@@ -133,7 +133,10 @@ fn parse_decimal(text: &str) -> Result<Decimal, DocumentError> {
     }
     // More digits than a decimal keeps; the others only indicate a remainder.
     const READ: u32 = 38;
-    let (mut coefficient, mut read, mut unread, mut more) = (0u128, 0, 0i64, false);
+    let mut coefficient = 0u128;
+    let mut read = 0;
+    let mut unread = 0i64;
+    let mut more = false;
     for digit in whole.bytes().chain(fraction.bytes()) {
         if !digit.is_ascii_digit() {
             return Err(malformed());

@@ -157,7 +157,8 @@ fn from_parts(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
         Civil::from_iso_week(year(values, 3, 31095)?, small(values, 4, 1)?, small(values, 5, 1)?)
     };
     let minutes = small(values, 6, 0)? * 60 + small(values, 7, 0)?;
-    let (seconds, millis) = (integer(values, 8, 0)?, integer(values, 9, 0)?);
+    let seconds = integer(values, 8, 0)?;
+    let millis = integer(values, 9, 0)?;
     let zone = zone(&values[10])?;
     // MongoDB computes in microseconds, which limits the range.
     const LAST: i64 = i64::MAX / 1000;

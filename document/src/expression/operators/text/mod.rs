@@ -46,8 +46,8 @@ pub(super) const OPERATORS: &[Operator] = &[
         name: "$strcasecmp",
         arguments: Arguments::Listed(2, 2),
         apply: |values, meter| {
-            let (a, b) =
-                (coerce(argument(values, 0), meter.rules())?, coerce(argument(values, 1), meter.rules())?);
+            let a = coerce(argument(values, 0), meter.rules())?;
+            let b = coerce(argument(values, 1), meter.rules())?;
             let order = a.to_ascii_uppercase().cmp(&b.to_ascii_uppercase());
             Ok(Some(Bson::Int32(order as i32)))
         },

@@ -70,7 +70,8 @@ fn index_of(
     if is_null(argument(values, 0)) {
         return Ok(Some(Bson::Null));
     }
-    let (text, sought) = (string(0, "first")?, string(1, "second")?);
+    let text = string(0, "first")?;
+    let sought = string(1, "second")?;
     let start = if values.len() > 2 { place(name, "starting", argument(values, 2))? } else { 0 };
     let end = if values.len() > 3 { place(name, "ending", argument(values, 3))? } else { text.len() };
     let found = find(text, sought, to_byte(text, start)..to_byte(text, end));

@@ -109,7 +109,8 @@ fn find_all(text: &str, pattern: &Pattern, meter: &Meter) -> Result<Vec<Bson>, D
     let mut all = Vec::new();
     let mut size = 0;
     // The number of code points before the byte `counted`.
-    let (mut counted, mut index) = (0, 0);
+    let mut counted = 0;
+    let mut index = 0;
     let mut matches = pattern.matches(text);
     while let Some(found) = matches.next(&|steps| meter.work(steps))? {
         index += text[counted..found.start].chars().count();

@@ -107,7 +107,8 @@ impl<H: Host> Frame<H> {
                     Bound::At(distance) => shifted(&here, distance, *unit).map(Some),
                     _ => Ok(None),
                 };
-                let (least, greatest) = (limit(lower)?, limit(upper)?);
+                let least = limit(lower)?;
+                let greatest = limit(upper)?;
                 let index = position.index;
                 loop {
                     if *upper == Bound::Current && self.end > index {

@@ -137,7 +137,8 @@ impl Function {
             ));
         }
         let is_function = |name: &str| OWN.contains(&name) || Accumulator::is_window_function(name);
-        let (mut function, mut window) = (None, None);
+        let mut function = None;
+        let mut window = None;
         for (name, value) in fields {
             match name.as_str() {
                 "window" => window = Some(value),

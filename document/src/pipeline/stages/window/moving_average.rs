@@ -53,7 +53,8 @@ impl AccumulatorState for MovingAverage {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
         let Some(number) = input.as_ref().and_then(Number::of) else { return Ok(()) };
         self.is_decimal |= matches!(number, Number::Decimal(_));
-        let (newest, alpha) = (number.to_decimal(), self.weight.alpha);
+        let newest = number.to_decimal();
+        let alpha = self.weight.alpha;
         self.value = Some(match self.value {
             None => newest,
             Some(last) => {

@@ -166,7 +166,8 @@ fn trapezoid(first: &Bson, second: &Bson) -> Option<Bson> {
     if has_nan(first) || has_nan(second) {
         return None;
     }
-    let ((from, low), (to, high)) = (parts(first)?, parts(second)?);
+    let (from, low) = parts(first)?;
+    let (to, high) = parts(second)?;
     let heights = number::add_widening(low, high)?;
     let double = number::multiply_widening(&heights, &difference(to, from)?)?;
     number::divide(&double, &Bson::Int32(2))

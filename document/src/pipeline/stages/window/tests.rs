@@ -95,7 +95,8 @@ fn moving_gives_what_gathering_anew_gives() {
                     )
                     .unwrap();
                 }
-                let (moving, anew) = (moving.value().unwrap(), anew.value().unwrap());
+                let moving = moving.value().unwrap();
+                let anew = anew.value().unwrap();
                 assert!(same(&moving, &anew), "{accumulator} over {rows:?}: {moving}, not {anew}");
             }
             while moving.first().is_some() {

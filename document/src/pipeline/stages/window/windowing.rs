@@ -117,7 +117,8 @@ impl WindowFields {
             row: record.document(),
             sort_field: self.sort_field.as_ref(),
         };
-        let (mut held, mut before) = (0, Vec::new());
+        let mut held = 0;
+        let mut before = Vec::new();
         for ((field, function), working) in self.output.iter().zip(&mut present.functions) {
             let value = match (function, working) {
                 (Function::Frame(gather, bounds), Working::Frame(frame)) => {

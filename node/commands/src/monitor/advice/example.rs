@@ -23,8 +23,10 @@ pub(in crate::monitor) struct Example {
 impl Example {
     /// `None` if it is too large, or a new index would not be used.
     pub(in crate::monitor) fn of(query: &Query, matches: u64) -> Option<Self> {
-        let (mut filters, mut sort) = (vec![&query.filter[..]], &query.sort[..]);
-        let (mut skip, mut limit) = (0_u64, query.limit);
+        let mut filters = vec![&query.filter[..]];
+        let mut sort = &query.sort[..];
+        let mut skip = 0_u64;
+        let mut limit = query.limit;
         for stage in &query.pipeline {
             match fields(stage).next() {
                 Some(("$match", RawBsonRef::Document(filter))) if skip == 0 => {

@@ -68,7 +68,8 @@ impl Adviser {
         let Sample { documents, total, collation, indexes } = sample;
         let trial = Trial::new(documents, total, deadline);
         let existing = indexes.iter().map(|(spec, _)| spec.clone()).collect();
-        let (mut visible, mut hidden) = (Vec::new(), Vec::new());
+        let mut visible = Vec::new();
+        let mut hidden = Vec::new();
         for (spec, multikey) in indexes.into_iter().filter(|(spec, _)| !spec.is_text()) {
             if spec.is_hidden() {
                 let mut shown = spec.to_document();
@@ -83,7 +84,8 @@ impl Adviser {
 
     /// `None` if no index is known to help. Blocks.
     pub(super) fn advise(&self, example: &Example) -> Option<IndexAdvice> {
-        let (filter, sort) = (example.filter()?, example.sort()?);
+        let filter = example.filter()?;
+        let sort = example.sort()?;
         let encoded = filter.to_vec().ok()?;
         let conditions = Conditions::of(&encoded);
         if conditions.is_special {

@@ -109,7 +109,8 @@ impl Trial {
         candidates: &[IndexCandidate<'_>],
     ) -> Result<Estimate, NoResult> {
         let mut matches = plan.matches(view, &search.filter, candidates);
-        let (mut found, mut until_first) = (0_u64, 0);
+        let mut found = 0_u64;
+        let mut until_first = 0;
         while matches.next().transpose()?.is_some() {
             if found == 0 {
                 until_first = matches.keys_examined().max(matches.documents_examined());

@@ -87,7 +87,8 @@ impl AdminService {
     async fn add(&self, request: Request<v1::AddMemberRequest>) -> Result<Vec<v1::Member>, ServiceError> {
         let deadline = self.deadline(&request)?;
         let v1::AddMemberRequest { id, address } = request.into_inner();
-        let (member, access) = (self.member.clone(), self.access.clone());
+        let member = self.member.clone();
+        let access = self.access.clone();
         let run = move |serving| async move {
             let verified = access.verify_new_member(id, &address);
             membership::add(&member, serving, id, address.clone(), verified, deadline).await

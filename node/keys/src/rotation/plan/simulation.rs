@@ -104,7 +104,8 @@ impl World {
     /// Crashes, partitions, elections, membership.
     fn disturb(&mut self) {
         if self.dice.chance(4) {
-            let (id, steps) = (self.any_member(), 1 + self.dice.below(40));
+            let id = self.any_member();
+            let steps = 1 + self.dice.below(40);
             let done = self.dice.chance(50);
             let process = self.members.get_mut(&id).unwrap();
             // A crash is before the keystore's replacement, or after it.
@@ -112,7 +113,8 @@ impl World {
             process.down = process.down.max(steps);
         }
         if self.dice.chance(4) {
-            let (id, steps) = (self.any_member(), 1 + self.dice.below(20));
+            let id = self.any_member();
+            let steps = 1 + self.dice.below(20);
             let process = self.members.get_mut(&id).unwrap();
             process.cut_off = process.cut_off.max(steps);
         }
@@ -272,7 +274,8 @@ impl World {
             _ => 1 + self.dice.below(4),
         };
         let rewrites = 1 + self.dice.below(20);
-        let (term, settings) = (self.term, self.settings.cmk_arn.clone());
+        let term = self.term;
+        let settings = self.settings.cmk_arn.clone();
         let process = self.members.get_mut(&member).unwrap();
         assert!(process.work.is_none(), "an order to a member that is at work");
         assert!(term >= process.highest_term);

@@ -67,7 +67,8 @@ impl Situation {
     /// Whether a member's state may have changed since its last report: it was working or unreachable, and not
     /// finished. Its orders used the settings of that time.
     fn may_have_moved(&self, member: &MemberView, report: &MemberKeysRecord) -> bool {
-        let (settings, targets) = (&self.settings, self.targets.record());
+        let settings = &self.settings;
+        let targets = self.targets.record();
         let master = report.encryption_enabled
             && (report.master_round < self.targets.master_round(member.id)
                 || !is_same_key(&report.cmk_arn, &settings.cmk_arn));

@@ -36,7 +36,8 @@ impl<'a> Bucketing<'a> {
     /// # Errors
     /// The disk fails.
     pub fn of(&mut self, mut run: Run) -> Result<Vec<NewKey>, StorageError> {
-        let (mut plain, mut buckets) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut buckets = Vec::new();
         // A bucket of two series would span the place for the later measurements of the first.
         let series = |fields: &'_ [u8]| fields.len().saturating_sub(TIME_BYTES);
         let items = Vec::from_iter(run.in_order().map(|(fields, item)| (&fields[..series(fields)], item)));

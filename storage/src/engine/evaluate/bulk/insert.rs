@@ -37,7 +37,8 @@ pub fn for_insert(
     documents: &[Bytes],
 ) -> Result<Bulk, StorageError> {
     let Evaluation { state, changes, .. } = evaluation;
-    let (series, is_sequenced) = (catalog.options.time_series.as_ref(), collection.next_sequence > 0);
+    let series = catalog.options.time_series.as_ref();
+    let is_sequenced = collection.next_sequence > 0;
     // Buckets are kept apart from those of the state, not from earlier ones of this command.
     let has_buckets = series.is_some()
         && evaluation.features.has(Feature::Buckets)
@@ -47,7 +48,9 @@ pub fn for_insert(
         let mut entries = EntryRuns::new(&catalog.indexes, places.len(), room);
         let mut records = Run::new(Key::documents(CollectionId(collection.id)), places.len());
         let mut sequences = Run::new(Key::by_id(collection, &[]), places.len());
-        let (mut stored, mut id, mut record_key) = (Vec::with_capacity(places.len()), Vec::new(), Vec::new());
+        let mut stored = Vec::with_capacity(places.len());
+        let mut id = Vec::new();
+        let mut record_key = Vec::new();
         places.into_iter().try_for_each(|place| {
             let document = stored_form(&documents[place], series)?;
             write_id_key(&document, &mut id).ok()?;
@@ -71,7 +74,8 @@ pub fn for_insert(
             // If the disk fails, the caller meets that again.
             return in_buckets(state, catalog, entries, records).unwrap_or_default();
         }
-        let (records, sequences) = (records.sorted_with(&stored), sequences.sorted());
+        let records = records.sorted_with(&stored);
+        let sequences = sequences.sorted();
         if !are_surely_free(state, changes, if is_sequenced { &sequences } else { &records }) {
             return Part::default();
         }

@@ -69,7 +69,8 @@ impl Run {
         let mut head = [0; 16];
         let length = head.len().min(key_end - prefix_end);
         head[..length].copy_from_slice(&self.bytes[prefix_end..prefix_end + length]);
-        let (head, number) = (u128::from_be_bytes(head), self.places.len());
+        let head = u128::from_be_bytes(head);
+        let number = self.places.len();
         self.places.push(Place { head, start, fields_end, key_end, end, number });
     }
 

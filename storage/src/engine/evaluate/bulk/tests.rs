@@ -68,7 +68,8 @@ fn state(node: &TestNode, database: u64) -> State {
 
 #[test]
 fn an_insert_equals_its_documents_one_by_one() {
-    let (dir, mut random) = (tempfile::tempdir().unwrap(), seeded());
+    let dir = tempfile::tempdir().unwrap();
+    let mut random = seeded();
     let [mut alone, mut together] = [1, 2].map(|id| TestNode::open(dir.path(), id));
     let [db, _] = [&mut alone, &mut together].map(prepare);
     // Some documents of each round get these fields. Beside them: the collections that can't take the round whole.

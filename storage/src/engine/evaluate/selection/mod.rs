@@ -368,7 +368,8 @@ impl<'a> WriteTarget<'a> {
                 }
             }
         }
-        let (keys, documents) = (matches.keys_examined(), matches.documents_examined());
+        let keys = matches.keys_examined();
+        let documents = matches.documents_examined();
         first.map_or(Ok(()), |(_, found)| seen(found))?;
         Ok((tree, keys, documents))
     }

@@ -23,7 +23,8 @@ impl WriteTarget<'_> {
         by_index: Option<Plan>,
         take: &mut dyn FnMut(Selected<'_>) -> Result<usize, StorageError>,
     ) -> Result<WindowEnd, StorageError> {
-        let (view, own) = (self.with_all_indexes(catalog), Worklist::default());
+        let view = self.with_all_indexes(catalog);
+        let own = Worklist::default();
         let worklist = self.worklist.unwrap_or(&own);
         let thresholds = self.state.instance.thresholds();
         let owner = (self.state.instance.id().0, self.record.id);

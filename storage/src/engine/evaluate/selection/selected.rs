@@ -80,7 +80,8 @@ mod tests {
 
     #[test]
     fn a_write_of_some_fields_has_the_effect_that_members_get_from_whole_documents() {
-        let (dir, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let dir = tempfile::tempdir().unwrap();
+        let mut random = coffer_testkit::seeded();
         let mut node = TestNode::open(dir.path(), 1);
         let db = node.run(create_database("d")).database_id;
         let indexes = [
@@ -90,7 +91,8 @@ mod tests {
         ];
         assert_eq!(code(&node.run(create_indexes(db, "c", &indexes))), 0);
         build_all(&mut node, 100);
-        let (mut modified, mut refused) = (0, 0);
+        let mut modified = 0;
+        let mut refused = 0;
         for round in 0..600 {
             let id = random.random_range(0..4);
             node.run(insert(db, "c", &[doc! {"_id": id, "kept": round, "d": "running", "c": id}]));

@@ -52,12 +52,10 @@ impl Executed {
 
     /// `executionStats`, with the stages of `tree`.
     pub fn to_document(self, tree: &Document) -> Document {
-        let (returned, keys, documents, millis) = (
-            self.returned.cast_signed(),
-            self.keys.cast_signed(),
-            self.documents.cast_signed(),
-            self.millis.cast_signed(),
-        );
+        let returned = self.returned.cast_signed();
+        let keys = self.keys.cast_signed();
+        let documents = self.documents.cast_signed();
+        let millis = self.millis.cast_signed();
         let mut stages = tree.clone();
 
         if let Some(counted) = self.counted {

@@ -98,7 +98,8 @@ impl Queries {
     ) -> Result<Document, StorageError> {
         let parsed = ParsedFind::new(query)?;
         let wanted = parsed.wanted();
-        let (sort, limit) = (wanted.sort, wanted.limit);
+        let sort = wanted.sort;
+        let limit = wanted.limit;
         let search = Search::new(database, &query.collection, wanted, &Reader::default())?;
         let shown = query.projection.clone().filter(|_| !query.return_key).unwrap_or_default();
         let tree = match &search {
@@ -206,7 +207,8 @@ impl Queries {
         );
         let planned = self.planned(&found, tree);
         let mut stages = pipeline.later_stages();
-        let (mut executed, mut returned) = (None, 0);
+        let mut executed = None;
+        let mut returned = 0;
         if verbosity.runs() {
             let begun = Instant::now();
             let options = self.execution_options(query.allow_disk_use);

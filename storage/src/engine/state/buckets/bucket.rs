@@ -59,7 +59,8 @@ impl Bucket {
 
     /// The number of its keys that are less than `key`.
     pub fn rank(&self, key: &[u8]) -> usize {
-        let (mut low, mut high) = (0, self.count());
+        let mut low = 0;
+        let mut high = self.count();
         while low < high {
             let middle = low.midpoint(high);
             if self.item(middle).0 < key { low = middle + 1 } else { high = middle }

@@ -56,7 +56,8 @@ impl BucketFinder {
             return Ok(());
         }
         state.instance.check_open()?;
-        let (all, own) = (Key::buckets(key), Key::bucket(key));
+        let all = Key::buckets(key);
+        let own = Key::bucket(key);
         let after = |stored: &[u8]| [&Key::bound_of(stored)[..], &[0]].concat();
         let later = state.plain_keys(own.clone()..all.end, Direction::Forward, false);
         let next = match later.item()? {

@@ -43,7 +43,8 @@ impl<'a> BucketScan<'a> {
             }
         }
         let later = state.plain_keys(stored, direction, is_long);
-        let (open, rest) = (Bucket::default(), 0..0);
+        let open = Bucket::default();
+        let rest = 0..0;
         let mut scan =
             Self { state, direction, is_long, range, later, open, rest, is_last: false, is_damaged: false };
         scan.fill();

@@ -88,7 +88,8 @@ impl Twins {
     }
 
     fn some_write(&mut self, random: &mut impl Rng) -> Action {
-        let (series, delay) = (*[1, 3, 80].choose(random).unwrap(), *[0, 0, 30, 900].choose(random).unwrap());
+        let series = *[1, 3, 80].choose(random).unwrap();
+        let delay = *[0, 0, 30, 900].choose(random).unwrap();
         let of = doc! {"of": random.random_range(0..4)};
         match random.random_range(0..9) {
             0 => self.insert(random, 5, series, delay),
@@ -152,7 +153,9 @@ fn assert_alike([plain, bucketed]: &[State; 2], random: &mut impl Rng) {
 
 #[test]
 fn keys_and_answers_are_those_without_buckets_after_any_writes() {
-    let (mut twins, mut random, mut most_buckets) = (Twins::new(), seeded(), 0);
+    let mut twins = Twins::new();
+    let mut random = seeded();
+    let mut most_buckets = 0;
     for step in 0..60 {
         // Writes go on while the default index is built again, and another one.
         match step {
@@ -190,7 +193,8 @@ fn keys_and_answers_are_those_without_buckets_after_any_writes() {
 
 #[test]
 fn a_write_sees_the_buckets_of_pending_ones() {
-    let (mut twins, mut random) = (Twins::new(), seeded());
+    let mut twins = Twins::new();
+    let mut random = seeded();
     let mut states = twins.states();
     for _ in 0..25 {
         let action = Some(twins.some_write(&mut random));

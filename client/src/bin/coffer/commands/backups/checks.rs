@@ -17,7 +17,8 @@ pub(super) fn check(sent: Option<&BackupCheck>) -> Check {
 
 /// `good` is what is said if it is.
 pub(super) fn text(sent: Option<&BackupCheck>, good: &str) -> String {
-    let (check, reason) = (check(sent), sent.map_or("the leader doesn't check it", |sent| &sent.reason));
+    let check = check(sent);
+    let reason = sent.map_or("the leader doesn't check it", |sent| &sent.reason);
     let at = check.checked_ms().map(|time_ms| format!(" at {}", time(time_ms))).unwrap_or_default();
     match check.outcome() {
         Outcome::Good => format!("{good}{at}"),

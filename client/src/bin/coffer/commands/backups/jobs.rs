@@ -67,8 +67,9 @@ pub(super) async fn take(
     };
     let backup = backup
         .ok_or_else(|| Failure::Refused(format!("backup {id} was cancelled, because backups were paused")))?;
-    let (data, stored, until) =
-        (bytes(backup.data_bytes), bytes(backup.stored_bytes), time(backup.kept_until_ms));
+    let data = bytes(backup.data_bytes);
+    let stored = bytes(backup.stored_bytes);
+    let until = time(backup.kept_until_ms);
     let text = format!(
         "backup {id} has {data} at log index {}, took {stored} in the store, and is kept until {until}",
         backup.log_index
@@ -149,7 +150,8 @@ pub async fn restore(cx: &mut Context, args: Restore) -> Result<(), Failure> {
         return Err(Failure::Refused(job.failure));
     }
     warn(&job.notes);
-    let (collections, documents) = (counted(job.collections, "collection"), documents(job.documents));
+    let collections = counted(job.collections, "collection");
+    let documents = documents(job.documents);
     let text = format!(
         "restored {} as {name}: {collections} with {documents}, as of log index {}",
         args.source, job.log_index

@@ -41,7 +41,8 @@ pub async fn run(cx: &mut Context, args: Backup) -> Result<(), Failure> {
         Backup::Progress => show::status(cx, &backups.show().await?),
         Backup::Flush => {
             let status = backups.ship_log().await?;
-            let (index, until) = (status.shipped_index, time(status.shipped_ms));
+            let index = status.shipped_index;
+            let until = time(status.shipped_ms);
             let text = format!("the store has all writes until {until}, through log index {index}");
             Ok(cx.output.print(text, &json!({ "shipped_index": index, "shipped_until": until }))?)
         }

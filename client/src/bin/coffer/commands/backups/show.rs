@@ -216,7 +216,8 @@ pub(super) fn list(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(),
     };
     let mut ranges = Vec::new();
     for range in &listed.ranges {
-        let (from, to) = (exact(range.from_ms), exact(range.to_ms));
+        let from = exact(range.from_ms);
+        let to = exact(range.to_ms);
         let _ = writeln!(
             text,
             "restorable: {from} to {to} (log index {} to {})",
@@ -237,7 +238,8 @@ pub(super) fn list(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(),
 }
 
 pub(super) fn writes(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(), Failure> {
-    let (mut rows, mut writes) = (table(&["LOG INDEX", "TIME", "WRITE", "DATABASE"], &[0]), Vec::new());
+    let mut rows = table(&["LOG INDEX", "TIME", "WRITE", "DATABASE"], &[0]);
+    let mut writes = Vec::new();
     for write in &listed.around {
         let time = exact(write.time_ms);
         writes.push(json!({
@@ -270,7 +272,8 @@ pub(super) fn writes(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(
 }
 
 pub(super) fn keys(cx: &mut Context, listed: &ListBackupKeysResponse) -> Result<(), Failure> {
-    let (mut text, mut keys) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut keys = Vec::new();
     for key in &listed.keys {
         let name = if key.cmk_arn.is_empty() { "no key: NOT ENCRYPTED" } else { &key.cmk_arn };
         let state = if key.current {

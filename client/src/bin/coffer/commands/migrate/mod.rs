@@ -102,7 +102,8 @@ fn target_endpoint(global: &Global, side: &TargetSide) -> Result<Endpoint, Failu
         })?;
         return Ok(target);
     }
-    let (login, is_direct) = (&global.login, global.only_endpoints && global.endpoints.len() == 1);
+    let login = &global.login;
+    let is_direct = global.only_endpoints && global.endpoints.len() == 1;
     let hosts: Vec<_> =
         global.endpoints.iter().filter_map(|endpoint| endpoint.trim().rsplit("//").next()).collect();
     let mut target =
@@ -166,10 +167,8 @@ fn print_items(output: &mut Output, items: &[Item]) -> Result<(), Failure> {
     }
     let noted = items.iter().filter(|item| !item.note.is_empty());
     let notes: String = noted.map(|item| printable(&item.to_string()) + "\n").collect();
-    let (count, size) = (
-        items.iter().filter_map(|item| item.documents).sum(),
-        items.iter().filter_map(|item| item.bytes).sum(),
-    );
+    let count = items.iter().filter_map(|item| item.documents).sum();
+    let size = items.iter().filter_map(|item| item.bytes).sum();
     output.print(
         format!("{rows}\n{notes}{}, {}", documents(count), bytes(size)),
         &json!({ "objects": items, "documents": count, "bytes": size }),

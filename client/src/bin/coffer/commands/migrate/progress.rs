@@ -13,9 +13,11 @@ const LINE: Duration = Duration::from_secs(5);
 
 /// Shows the `status` while `work` runs.
 pub async fn with_progress<T>(status: impl Fn() -> Status, work: impl Future<Output = T>) -> T {
-    let (bar, mut work, mut frames) =
-        (ProgressBar::new_spinner(), Box::pin(work), tokio::time::interval(FRAME));
-    let (mut phase, mut printed) = (Phase::Starting, Instant::now());
+    let bar = ProgressBar::new_spinner();
+    let mut work = Box::pin(work);
+    let mut frames = tokio::time::interval(FRAME);
+    let mut phase = Phase::Starting;
+    let mut printed = Instant::now();
     loop {
         let result = tokio::select! {
             result = &mut work => Some(result),
