@@ -184,9 +184,9 @@ async fn an_import_stores_all_but_what_cannot_be_stored() {
     let same = run(&member, &["import", "d.c", rest, "--refused", rest]).await;
     failed(&same, 2, "--refused must not be the imported file");
     // Corrected: nothing is rejected, and the file shows that.
-    let mended = "{\"_id\": 101}\n";
+    let fixed = "{\"_id\": 101}\n";
     assert!(
-        out(&run_reading(&member, &["import", "d.c", "-", "--refused", rest], mended).await)
+        out(&run_reading(&member, &["import", "d.c", "-", "--refused", rest], fixed).await)
             .starts_with("1 document:")
     );
     assert_eq!(fs::read_to_string(rest).unwrap(), "");

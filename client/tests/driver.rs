@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use tonic::{Code, Status};
 
 /// Long enough for a busy machine, for calls that should succeed.
-const PATIENT: Duration = Duration::from_secs(30);
+const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn client<'a>(endpoints: impl IntoIterator<Item = &'a str>, deadline: Duration) -> Client {
     let options = ClientOptions { deadline, ..ClientOptions::new(endpoints) };
@@ -42,7 +42,7 @@ async fn a_write_follows_the_leader_and_remembers_it() {
     let leader = FakeMember::start(2).await;
     // The follower's own status is outdated: it still reports itself as the leader.
     follower.on_insert([Step::Fail(not_leader(Some((2, &leader.address))))]);
-    let client = client([follower.address.as_str()], PATIENT);
+    let client = client([follower.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     collection.insert_one(doc! { "a": 1 }).await.unwrap();
     collection.insert_one(doc! { "a": 2 }).await.unwrap();
@@ -63,7 +63,7 @@ async fn a_leader_that_may_not_be_learned_is_found_among_the_endpoints() {
     first.set_status(|status| status.leader_address = "inside.example:27101".into());
     let options = ClientOptions {
         learn_members: false,
-        deadline: PATIENT,
+        deadline: LONG_TIMEOUT,
         ..ClientOptions::new([first.address.as_str(), second.address.as_str()])
     };
     let client = Client::connect(options).unwrap();
@@ -85,7 +85,7 @@ async fn a_client_stays_with_the_replica_set_that_it_met() {
     leader.set_status(|status| (status.cluster_id, status.term) = ("ours".into(), 4));
     // A member of another replica set, with a higher term, got the address of one of ours.
     stranger.set_status(|status| (status.cluster_id, status.term) = ("another".into(), 99));
-    let client = client([leader.address.as_str(), follower.address.as_str()], PATIENT);
+    let client = client([leader.address.as_str(), follower.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     collection.insert_one(doc! {}).await.unwrap();
     leader.on_insert([Step::Fail(not_leader(Some((3, &stranger.address))))]);
@@ -99,7 +99,7 @@ async fn a_stale_leader_loses_to_the_higher_term() {
     let stale = FakeMember::start(1).await;
     let leader = FakeMember::start(2).await;
     leader.set_status(|status| status.term = 9);
-    let client = client([stale.address.as_str(), leader.address.as_str()], PATIENT);
+    let client = client([stale.address.as_str(), leader.address.as_str()], LONG_TIMEOUT);
     client.database("d").collection("c").insert_one(doc! {}).await.unwrap();
     assert_eq!((stale.inserts().len(), leader.inserts().len()), (0, 1));
 }
@@ -113,7 +113,7 @@ async fn a_write_is_retried_with_the_same_token_and_the_same_id() {
         Step::Fail(failure(Code::Unavailable, "NOT_SERVING", &[])),
         Step::Fail(failure(Code::Unavailable, "OUTCOME_UNKNOWN", &[])),
     ]);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let inserted = collection.insert_one(doc! { "a": 1 }).await.unwrap();
     let requests = member.inserts();
@@ -136,7 +136,7 @@ async fn a_write_whose_connection_breaks_is_sent_again_with_its_token() {
     member.on_insert([Step::Hang]);
     let options = ClientOptions {
         learn_members: false,
-        deadline: PATIENT,
+        deadline: LONG_TIMEOUT,
         ..ClientOptions::new([proxy.address.as_str()])
     };
     let client = Client::connect(options).unwrap();
@@ -158,7 +158,7 @@ async fn a_refusal_is_final() {
     let member = FakeMember::start(1).await;
     let metadata = [("code", "2"), ("code_name", "BadValue")];
     member.on_insert([Step::Fail(failure(Code::InvalidArgument, "REFUSED", &metadata))]);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let error = collection.insert_one(doc! {}).await.unwrap_err();
     assert_eq!((error.kind(), error.code()), (ErrorKind::Refused, Some(2)));
@@ -184,7 +184,7 @@ async fn sealed_members_are_reported_as_such() {
     }
     let options = ClientOptions {
         give_up_after: Some(Duration::from_millis(100)),
-        deadline: PATIENT,
+        deadline: LONG_TIMEOUT,
         ..ClientOptions::new([one.address.as_str(), two.address.as_str(), nobody().as_str()])
     };
     let client = Client::connect(options).unwrap();
@@ -222,7 +222,7 @@ async fn a_frozen_member_does_not_stop_the_others() {
     let frozen = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let frozen = (frozen.local_addr().unwrap().to_string(), frozen);
     let leader = FakeMember::start(2).await;
-    let client = client([frozen.0.as_str(), leader.address.as_str()], PATIENT);
+    let client = client([frozen.0.as_str(), leader.address.as_str()], LONG_TIMEOUT);
     client.database("d").collection("c").insert_one(doc! {}).await.unwrap();
     let local = CountOptions { read_concern: ReadConcern::Local, ..CountOptions::default() };
     let count = client.database("d").collection("c").count(&doc! {}, local).await.unwrap();
@@ -237,7 +237,7 @@ async fn a_query_is_tried_again_up_to_its_first_batch() {
         Step::Fail(Status::unavailable("gone")),
     ]);
     member.stream(vec![Ok(batch(0..2, 5)), Ok(batch(2..2, 5)), Ok(batch(2..3, 5))], false);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let cursor = collection.find(&doc! {}, FindOptions::default()).await.unwrap();
     assert_eq!((cursor.applied_index(), member.finds()), (5, 3));
@@ -256,7 +256,7 @@ async fn a_query_is_tried_again_up_to_its_first_batch() {
 async fn a_cursor_that_breaks_is_an_error_and_not_started_again() {
     let member = FakeMember::start(1).await;
     member.stream(vec![Ok(batch(0..2, 5)), Ok(batch(2..4, 5)), Err(Status::unavailable("killed"))], false);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let mut cursor = collection.find(&doc! {}, FindOptions::default()).await.unwrap();
     for id in 0..4 {
@@ -272,7 +272,7 @@ async fn a_cursor_that_breaks_is_an_error_and_not_started_again() {
 async fn a_cursor_of_two_snapshots_is_refused() {
     let member = FakeMember::start(1).await;
     member.stream(vec![Ok(batch(0..1, 5)), Ok(batch(1..2, 6))], false);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let cursor = client.database("d").collection("c").find(&doc! {}, FindOptions::default()).await.unwrap();
     let error = cursor.try_collect::<Vec<_>>().await.unwrap_err();
     assert!(matches!(error, Error::BadAnswer(_)), "{error}");
@@ -288,7 +288,7 @@ async fn cursors_that_nobody_reads_hold_up_no_other_call() {
     });
     // Each stays open after these.
     member.stream(batches.map(Ok).collect(), true);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let mut cursors = Vec::new();
     for _ in 0..200 {
@@ -322,7 +322,7 @@ async fn many_documents_travel_in_batches_of_one_session() {
 #[tokio::test]
 async fn an_ordered_insert_stops_at_the_first_refusal() {
     let member = FakeMember::start(1).await;
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let documents = [doc! { "_id": 1 }, doc! { "_id": 1 }, doc! { "_id": 2 }];
     let result = collection.insert_many(documents, InsertManyOptions::default()).await.unwrap();
@@ -346,7 +346,7 @@ async fn a_failed_later_batch_says_what_is_done() {
 #[tokio::test]
 async fn concurrent_writes_have_a_session_each() {
     let member = FakeMember::start(1).await;
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     // The first is blocked until the second has arrived.
     member.on_insert([Step::Hang]);
     let collection = client.database("d").collection("c");
@@ -365,7 +365,7 @@ async fn concurrent_writes_have_a_session_each() {
 async fn a_change_of_the_membership_is_not_sent_twice() {
     let member = FakeMember::start(1).await;
     member.on_change([Step::Fail(Status::unavailable("cut")), Step::Fail(not_leader(None))]);
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let error = client.admin().add_member(4, "d:4").await.unwrap_err();
     assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
     assert_eq!(member.changes(), 1);
@@ -385,7 +385,7 @@ async fn a_local_read_needs_no_leader() {
         status.leader_id = 0;
     });
     let gone = nobody();
-    let client = client([gone.as_str(), member.address.as_str()], PATIENT);
+    let client = client([gone.as_str(), member.address.as_str()], LONG_TIMEOUT);
     let local = FindOptions { read_concern: ReadConcern::Local, ..FindOptions::default() };
     let cursor = client.database("d").collection("c").find(&doc! {}, local).await.unwrap();
     assert_eq!(cursor.try_collect::<Vec<_>>().await.unwrap(), []);
@@ -403,7 +403,7 @@ async fn a_status_of_all_shows_learned_and_dead_members() {
         voter: true,
     });
     one.set_status(|status| status.members = members.to_vec());
-    let client = client([one.address.as_str()], PATIENT);
+    let client = client([one.address.as_str()], LONG_TIMEOUT);
     let reports = client.admin().status_all().await;
     let seen: Vec<_> =
         reports.iter().map(|report| (report.endpoint.as_str(), report.status.is_ok())).collect();
@@ -415,7 +415,7 @@ async fn a_mistake_is_found_before_anything_is_sent() {
     assert!(matches!(Client::connect(ClientOptions::default()), Err(Error::Invalid(_))));
     assert!(matches!(Client::connect(ClientOptions::new(["nowhere"])), Err(Error::Invalid(_))));
     let member = FakeMember::start(1).await;
-    let client = client([member.address.as_str()], PATIENT);
+    let client = client([member.address.as_str()], LONG_TIMEOUT);
     let collection = client.database("d").collection("c");
     let huge = doc! { "a": "x".repeat(coffer_client::MAX_DOCUMENT_BYTES) };
     assert!(matches!(collection.insert_one(huge).await, Err(Error::Invalid(_))));
@@ -429,7 +429,7 @@ async fn what_changes_keys_goes_to_the_leader_and_once() {
     let leader = FakeMember::start(1).await;
     let other = FakeMember::start(2).await;
     other.follow(&leader, 1);
-    let keys = client([other.address.as_str(), &leader.address], PATIENT).key_admin();
+    let keys = client([other.address.as_str(), &leader.address], LONG_TIMEOUT).key_admin();
     assert_eq!(keys.rotate_master_key(Some(2)).await.unwrap(), 7);
     assert_eq!(keys.rotate_database_key("iso").await.unwrap(), 3);
     assert_eq!(keys.set_encryption(true).await.unwrap(), 2);
@@ -454,7 +454,7 @@ async fn what_changes_keys_goes_to_the_leader_and_once() {
 async fn a_sealed_member_answers_what_concerns_its_key() {
     let member = FakeMember::start(1).await;
     member.seal("the CMK is disabled");
-    let keys = client([member.address.as_str()], PATIENT).key_admin();
+    let keys = client([member.address.as_str()], LONG_TIMEOUT).key_admin();
     member.set_keys(|keys| keys.show.active_region = "eu-west-1".into());
     assert_eq!(keys.kms_show(&member.address).await.unwrap().active_region, "eu-west-1");
     assert!(keys.alerts(&member.address, true).await.unwrap().alerts.is_empty());
@@ -475,7 +475,7 @@ async fn a_sealed_member_answers_what_concerns_its_key() {
 #[tokio::test]
 async fn a_command_that_writes_carries_its_token_and_one_that_would_write_again_is_sent_once() {
     let member = FakeMember::start(1).await;
-    let database = client([member.address.as_str()], PATIENT).database("shop");
+    let database = client([member.address.as_str()], LONG_TIMEOUT).database("shop");
     let cut = || Step::ServeAndFail(Status::unavailable("cut"));
     member.answer_commands([cut()], doc! { "value": { "_id": 7 }, "ok": 1.0 });
     let jobs = database.collection("jobs");

@@ -15,17 +15,18 @@ use crate::support::changes::{bytes, event, refused, response, token};
 use crate::support::{FakeMember, failure};
 
 /// Long enough for a busy machine.
-const PATIENT: Duration = Duration::from_secs(30);
+const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn client(members: &[&FakeMember], deadline: Duration) -> Client {
     let endpoints = members.iter().map(|member| member.address.as_str());
-    Client::connect(ClientOptions { deadline, keep_alive: PATIENT, ..ClientOptions::new(endpoints) }).unwrap()
+    Client::connect(ClientOptions { deadline, keep_alive: LONG_TIMEOUT, ..ClientOptions::new(endpoints) })
+        .unwrap()
 }
 
 /// Opens a stream on the first of `members`.
 async fn watch(members: &[&FakeMember], options: WatchOptions) -> ChangeStream {
     let options = WatchOptions { read_concern: ReadConcern::Local, ..options };
-    client(members, PATIENT).database("d").collection("c").watch([], options).await.unwrap()
+    client(members, LONG_TIMEOUT).database("d").collection("c").watch([], options).await.unwrap()
 }
 
 async fn take(stream: &mut ChangeStream, count: usize) -> Vec<Document> {
@@ -51,7 +52,7 @@ async fn a_stream_starts_on_the_leader_and_continues_on_another_member() {
         follower.follow(&leader, 1);
         let call = leader.watches.answer([Ok(response(&[1, 2], 3))]);
         let _open = follower.watches.answer([Ok(response(&[4], 4))]);
-        let client = client(&[&leader, &follower], PATIENT);
+        let client = client(&[&leader, &follower], LONG_TIMEOUT);
         let mut stream = client.watch([doc! { "$match": {} }], WatchOptions::default()).await.unwrap();
         assert_eq!(take(&mut stream, 1).await, [event(1)]);
         // In the middle of the batch.
@@ -75,7 +76,7 @@ async fn silent_and_busy_members_are_left() {
     let mut stream = watch(&[&silent, &busy, &last], options).await;
     assert_eq!(take(&mut stream, 1).await, [event(2)]);
     assert_eq!([busy.watches.starts(), last.watches.starts()], [[resume_after(1)], [resume_after(1)]]);
-    tokio::time::timeout(PATIENT, left.closed()).await.unwrap();
+    tokio::time::timeout(LONG_TIMEOUT, left.closed()).await.unwrap();
 }
 
 #[tokio::test]
@@ -89,7 +90,7 @@ async fn the_token_is_never_ahead_of_an_event_that_was_not_returned() {
         assert_eq!(stream.resume_token(), Some(&token(after)));
     }
     drop(stream);
-    tokio::time::timeout(PATIENT, call.closed()).await.unwrap();
+    tokio::time::timeout(LONG_TIMEOUT, call.closed()).await.unwrap();
 }
 
 #[tokio::test]
@@ -149,7 +150,7 @@ async fn refusals_and_events_without_a_token_end_a_stream() {
 
 #[tokio::test]
 async fn an_empty_name_does_not_widen_a_stream() {
-    let client = client(&[&FakeMember::start(1).await], PATIENT);
+    let client = client(&[&FakeMember::start(1).await], LONG_TIMEOUT);
     let of_database = client.database("").watch([], WatchOptions::default()).await;
     let of_collection = client.database("d").collection("").watch([], WatchOptions::default()).await;
     assert!(matches!((of_database, of_collection), (Err(Error::Invalid(_)), Err(Error::Invalid(_)))));

@@ -29,6 +29,7 @@ pub mod cluster_builder;
 mod config_file;
 pub mod damage;
 pub mod dev_kms;
+pub mod encrypted_headers;
 pub mod faults;
 pub mod files;
 pub mod folder;
@@ -48,7 +49,6 @@ pub mod network;
 pub mod own_kms;
 pub mod process;
 pub mod report;
-pub mod sealed_headers;
 mod security;
 pub mod settings;
 #[cfg(any(test, feature = "simulation"))]

@@ -60,7 +60,7 @@ impl LiveKeys {
         }
         let cmk = cmk.context("the keystore has no master key")?;
         let sealed = SealedKeystore::open(&path, &cluster, member)?.context("the keystore does not exist")?;
-        sealed.vouch(std::slice::from_ref(&cmk))?;
+        sealed.confirm(std::slice::from_ref(&cmk))?;
         let keyring = sealed.unseal(&kms, cmk.region()).await?;
         let report = keyring.report();
         let get = |owner, version| {

@@ -133,15 +133,15 @@ async fn a_sealed_member_tells_only_operators_and_consoles_about_its_key() -> an
     })
     .await?;
 
-    for (name, is_told) in [("coffer-admin", true), ("app", false)] {
+    for (name, is_reported) in [("coffer-admin", true), ("app", false)] {
         cluster.connect_with(Some("ca"), Some(name));
-        ensure!(cluster.member(1).status().await?.encryption.is_some() == is_told, "{name}");
+        ensure!(cluster.member(1).status().await?.encryption.is_some() == is_reported, "{name}");
     }
     cluster.connect_with(Some("ca"), None);
     for cli in [cluster.cli(), cluster.cli().env("COFFER_USER", "ada").env("COFFER_PASSWORD", "guess")] {
         for command in [&["status"][..], &["--timeout", "3s", "run-command", "admin", r#"{"hello": 1}"#]] {
-            let told = format!("{:?}", cli.run(command).await?);
-            ensure!(told.contains("sealed") && !told.contains("arn:"), "{told}");
+            let reported = format!("{:?}", cli.run(command).await?);
+            ensure!(reported.contains("sealed") && !reported.contains("arn:"), "{reported}");
         }
     }
     cluster.member_mut(1).expect_refusal();

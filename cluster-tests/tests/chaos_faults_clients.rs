@@ -8,7 +8,7 @@ use bson::doc;
 use coffer_client::{Collection, FindOptions, InsertManyOptions};
 use coffer_cluster_tests::chaos::serves_again;
 use coffer_cluster_tests::faults::clients::{Line, client_faults, open_cursors};
-use coffer_cluster_tests::faults::{Battlefield, Injection};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Injection};
 use coffer_cluster_tests::{Cluster, ClusterBuilder};
 use coffer_testkit::seeded;
 use futures::TryStreamExt;
@@ -46,7 +46,7 @@ async fn use_it(cluster: &Cluster, number: i64) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn others_go_on_beside_clients_that_do_wrong() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut field = Battlefield::new(ClusterBuilder::new("chaos-faults-clients").start().await?);
+    let mut field = ClusterUnderTest::new(ClusterBuilder::new("chaos-faults-clients").start().await?);
     for (number, mut fault) in (0..).zip(client_faults()) {
         let name = fault.name();
         let injection = fault.install(&mut field, &mut rng).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use coffer_client::ClientOptions;
 use coffer_cluster_tests::faults::keys::{Denial, EncryptionOff};
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection, run_settings};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, run_settings};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_proto::v1::MemberState;
@@ -41,7 +41,7 @@ async fn a_key_that_is_taken_away_stops_everybody_and_a_moment_stops_nobody() ->
     let short = ClientOptions { deadline: Duration::from_secs(2), ..ClientOptions::default() };
     let load = Load::start(&cluster.client_with(short)?, &light(), &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
     let mut errors = Vec::new();
 
     for mut fault in Denial::all() {
@@ -98,7 +98,7 @@ async fn encryption_goes_off_and_comes_back_and_no_call_fails() -> anyhow::Resul
     let cluster = ClusterBuilder::new("chaos-faults-encryption").settings(run_settings).start().await?;
     let load = Load::start(&cluster.client()?, &light(), &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
 
     for mut fault in EncryptionOff::all() {
         installed(&fault.install(&mut field, &mut rng).await?)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use coffer_cluster_tests::faults::directories::{CutWal, Lost, OldCopy};
 use coffer_cluster_tests::faults::membership::Snapshot;
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection, run_settings};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, run_settings};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
@@ -29,7 +29,7 @@ fn installed(injection: Injection) -> anyhow::Result<String> {
 /// Injects a fault; afterwards the rejected member serves again, and no other one has stopped.
 async fn refused(
     fault: &mut dyn Fault,
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     load: &Load,
     rng: &mut rand_chacha::ChaCha8Rng,
 ) -> anyhow::Result<String> {
@@ -53,7 +53,7 @@ async fn directories_that_are_not_the_present_are_refused() -> anyhow::Result<()
     let cluster = ClusterBuilder::new("chaos-faults-directories").settings(run_settings).start().await?;
     let load = Load::start(&cluster.client()?, &light(), &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
 
     refused(&mut Lost::default(), &mut field, &load, &mut rng).await?;
     for _ in 0..3 {
@@ -94,7 +94,7 @@ async fn a_member_that_is_away_for_too_long_comes_back_by_a_snapshot() -> anyhow
     let cluster = ClusterBuilder::new("chaos-faults-snapshot").settings(run_settings).start().await?;
     let load = Load::start(&cluster.client()?, &light(), &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
 
     let before = generations(&field.cluster).await.map_err(anyhow::Error::msg)?;
     let mut fault = Snapshot::default();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use coffer_cluster_tests::faults::keys::{KeyChange, RegionFault, Rotation};
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection, run_settings};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, run_settings};
 use coffer_cluster_tests::keystore_file::KeystoreFile;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
@@ -48,7 +48,7 @@ async fn outages_of_regions_are_noticed_and_stop_nobody() -> anyhow::Result<()> 
     let cluster = ClusterBuilder::new("chaos-faults-kms").settings(run_settings).start().await?;
     let load = Load::start(&cluster.client()?, &light(), &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
     let mut errors = Vec::new();
 
     for mut fault in RegionFault::all() {
@@ -142,7 +142,7 @@ async fn every_key_changes_and_no_call_fails() -> anyhow::Result<()> {
     let cluster = ClusterBuilder::new("chaos-faults-rotation").settings(run_settings).start().await?;
     let load = Load::start(&cluster.client()?, &light(), &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
 
     for change in KeyChange::ALL {
         let before = keystores(&field.cluster)?;

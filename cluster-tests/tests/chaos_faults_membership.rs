@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use coffer_cluster_tests::checkers::Verdict;
 use coffer_cluster_tests::faults::membership::{AddRemove, Replace, StartWithout, Transfer};
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection, run_settings};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, run_settings};
 use coffer_cluster_tests::history::{Event, EventKind, Value};
 use coffer_cluster_tests::workloads::{Clients, ClientsOptions, Members, Session};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
@@ -38,7 +38,7 @@ async fn leaders_and_members_change_and_nothing_is_lost() -> anyhow::Result<()> 
     let options = LoadOptions { writers: 3, ..LoadOptions::default() };
     let load = Load::start(&cluster.client()?, &options, &mut rng);
     load.progress(20, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
 
     let before = field.cluster.wait_serving(SOON).await?;
     installed(&Transfer.install(&mut field, &mut rng).await?)?;
@@ -55,7 +55,7 @@ async fn leaders_and_members_change_and_nothing_is_lost() -> anyhow::Result<()> 
     ensure!(field.cluster.ids() == [1, 2, 3] && field.is_quiet());
 
     // Clients that read each member separately switch to the current ones.
-    let own = |field: &Battlefield| {
+    let own = |field: &ClusterUnderTest| {
         let members = field.cluster.members().iter();
         members.map(|member| (member.id(), member.address().to_owned())).collect::<Vec<_>>()
     };
@@ -110,7 +110,7 @@ async fn leaders_and_members_change_and_nothing_is_lost() -> anyhow::Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_majority_that_starts_without_a_member_commits_transactions() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut field = Battlefield::new(ClusterBuilder::new("chaos-faults-absent").start().await?);
+    let mut field = ClusterUnderTest::new(ClusterBuilder::new("chaos-faults-absent").start().await?);
     // A replica set has its version in the log before its first write.
     field.cluster.client()?.database("first").collection("rows").insert_one(bson::doc! {}).await?;
     for (mut fault, members) in [(StartWithout::follower(), 3), (StartWithout::learner(), 4)] {

@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use bson::doc;
 use coffer_cluster_tests::faults::network::*;
 use coffer_cluster_tests::faults::process::*;
-use coffer_cluster_tests::faults::{Battlefield, ClockJump, Fault, Injection};
+use coffer_cluster_tests::faults::{ClockJump, ClusterUnderTest, Fault, Injection};
 use coffer_cluster_tests::network::{LinkState, Passage};
 use coffer_cluster_tests::{ClusterBuilder, invariants, wait_for};
 use coffer_proto::v1::RaftRole;
@@ -18,7 +18,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 /// A battlefield of real members, with helpers for the tests.
 struct Field {
-    field: Battlefield,
+    field: ClusterUnderTest,
     rng: ChaCha8Rng,
     written: i32,
 }
@@ -27,7 +27,7 @@ impl Field {
     async fn new(members: u64) -> anyhow::Result<Self> {
         let rng = seeded();
         let builder = ClusterBuilder::new("chaos-faults").members(members).network(7).chaos_build().clocks();
-        Ok(Self { field: Battlefield::new(builder.start().await?), rng, written: 0 })
+        Ok(Self { field: ClusterUnderTest::new(builder.start().await?), rng, written: 0 })
     }
 
     /// Installs a fault; returns its description.

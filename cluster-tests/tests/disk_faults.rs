@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection, disk};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, disk};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
@@ -140,7 +140,7 @@ async fn no_acknowledged_write_is_lost_by_power_losses() -> anyhow::Result<()> {
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);
     load.progress(WORK, SOON).await?;
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
     let mut one = disk::PowerLoss::default();
     let mut all = disk::PowerLossOfAll;
     let mut lost = Vec::new();

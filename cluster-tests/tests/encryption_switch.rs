@@ -129,10 +129,11 @@ async fn encryption_stays_on_where_a_configuration_wants_it() -> anyhow::Result<
     ensure!(!refused.stderr.contains("members 1"), "it names members that allow it: {refused:?}");
     let status = cluster.cli().json(&["encryption", "status"]).await?;
     let members = status["members"].as_array().context("members")?;
-    let told: Vec<_> = members.iter().map(|member| (&member["enabled"], &member["may_turn_off"])).collect();
+    let reported: Vec<_> =
+        members.iter().map(|member| (&member["enabled"], &member["may_turn_off"])).collect();
     let yes = serde_json::Value::from(true);
     let no = serde_json::Value::from(false);
-    assert_eq!(told, [(&yes, &yes), (&yes, &no), (&yes, &yes)], "{status}");
+    assert_eq!(reported, [(&yes, &yes), (&yes, &no), (&yes, &yes)], "{status}");
     ensure!(status["tasks"].as_array().is_some_and(Vec::is_empty), "it is under way all the same: {status}");
     cluster.finish()
 }

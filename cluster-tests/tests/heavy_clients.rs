@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use bson::doc;
 use coffer_cluster_tests::ClusterBuilder;
 use coffer_cluster_tests::faults::clients::{ClientHeavy, Heavy};
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection};
 use coffer_cluster_tests::mongo_connection::MongoConnection;
 use coffer_testkit::seeded;
 
@@ -40,7 +40,7 @@ async fn heavy_requests_stay_within_the_budget_and_cause_no_election() -> anyhow
     let builder = ClusterBuilder::new("heavy-clients").settings(|settings| {
         settings.text("limits.memory", "1GiB");
     });
-    let mut field = Battlefield::new(builder.start().await?);
+    let mut field = ClusterUnderTest::new(builder.start().await?);
     let leader = field.cluster.wait_serving(SOON).await?;
     let address = field.cluster.member(leader).address().to_owned();
     let term = field.cluster.member(leader).status().await?.term;

@@ -86,12 +86,12 @@ impl Way {
 
 /// All members are alive but serve nothing, and the data on their disks is unreadable.
 async fn dark(cluster: &Cluster) -> anyhow::Result<()> {
-    let impatient = ClientOptions { deadline: Duration::from_millis(300), ..ClientOptions::default() };
+    let short_timeout = ClientOptions { deadline: Duration::from_millis(300), ..ClientOptions::default() };
     for member in cluster.members() {
         let status = member.wait_state(MemberState::Sealed, SOON).await?;
         ensure!(!status.state_reason.is_empty(), "{status:?}");
         ensure!(member.health().await? == ServingStatus::NotServing, "a sealed member is healthy");
-        let alone = member.client_with(impatient.clone())?.database("load").collection("documents");
+        let alone = member.client_with(short_timeout.clone())?.database("load").collection("documents");
         let local = CountOptions { read_concern: ReadConcern::Local, ..CountOptions::default() };
         ensure!(alone.count(&doc! {}, local).await.is_err(), "a sealed member answered a read");
         no_marker(&member.data_dir(), &[MARKER.to_owned()])?;

@@ -12,7 +12,7 @@ use coffer_testkit::seeded;
 const SOON: Duration = Duration::from_secs(60);
 
 /// The exit status of a member whose peers remember later entries.
-const WENT_BACK: i32 = 78;
+const ROLLED_BACK: i32 = 78;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_member_is_replaced_under_a_new_id() -> anyhow::Result<()> {
@@ -40,7 +40,7 @@ async fn a_lost_member_is_replaced_under_a_new_id() -> anyhow::Result<()> {
     // The directory of member 3 is lost, and it is restarted without one.
     cluster.member_mut(3).kill();
     fs::rename(cluster.member(3).data_dir(), cluster.folder().join("lost"))?;
-    let said = cluster.member_mut(3).start_refused(WENT_BACK, SOON).await?;
+    let said = cluster.member_mut(3).start_refused(ROLLED_BACK, SOON).await?;
     assert!(said.contains("new id"), "it does not say how to rejoin: {said}");
 
     // The way back: a new id.

@@ -10,7 +10,7 @@ use bson::doc;
 use coffer_client::{FindOptions, UpdateOptions};
 use coffer_cluster_tests::chaos::{RunOptions, run_with};
 use coffer_cluster_tests::checkers::{Checker, Verdict, Violation};
-use coffer_cluster_tests::faults::{Battlefield, Fault, Injection};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection};
 use coffer_cluster_tests::history::{EventKind, History, Process, Value};
 use coffer_cluster_tests::workloads::{Workload, WorkloadContext};
 use coffer_testkit::seeded;
@@ -33,7 +33,11 @@ impl Fault for Nap {
     fn hold(&self) -> RangeInclusive<Duration> {
         Duration::from_millis(100)..=Duration::from_millis(900)
     }
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let Some(id) = field.free().choose(rng).copied().filter(|id| field.hold(*id, self.name())) else {
             return Ok(Injection::Skipped("no member is free".to_owned()));
         };
@@ -41,7 +45,7 @@ impl Fault for Nap {
         self.0 = Some(id);
         Ok(Injection::Installed(format!("member {id} is frozen")))
     }
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         // Lifting the fault releases its reservations.
         self.0.take().map_or(Ok(()), |id| field.cluster.member_mut(id).thaw())
     }

@@ -31,7 +31,7 @@ async fn a_disabled_cmk_stops_all_members_and_an_enabled_one_brings_them_back() 
     }
     let ledger = load.stop().await?;
 
-    let impatient = ClientOptions { deadline: Duration::from_millis(500), ..ClientOptions::default() };
+    let short_timeout = ClientOptions { deadline: Duration::from_millis(500), ..ClientOptions::default() };
     // Restarted by a supervisor, they are sealed: alive, but they serve nothing.
     cluster.start_all()?;
     for member in cluster.members() {
@@ -40,16 +40,17 @@ async fn a_disabled_cmk_stops_all_members_and_an_enabled_one_brings_them_back() 
         assert_eq!(member.health().await?, ServingStatus::NotServing);
         assert!(member.keys().await.is_err(), "a sealed member told its keys");
         let alone = member
-            .client_with(impatient.clone())?
+            .client_with(short_timeout.clone())?
             .database(&options.database)
             .collection(&options.collection);
         let local = CountOptions { read_concern: ReadConcern::Local, ..CountOptions::default() };
         assert!(alone.count(&doc! {}, local).await.is_err(), "a sealed member answered a read");
     }
     // It ends when all have answered, however slow they are.
-    let impatient = ClientOptions { give_up_after: Some(Duration::ZERO), ..ClientOptions::default() };
-    let impatient = cluster.client_with(impatient)?;
-    let refused = impatient.database("db").collection("c").insert_one(doc! { "_id": 1 }).await.unwrap_err();
+    let short_timeout = ClientOptions { give_up_after: Some(Duration::ZERO), ..ClientOptions::default() };
+    let short_timeout = cluster.client_with(short_timeout)?;
+    let refused =
+        short_timeout.database("db").collection("c").insert_one(doc! { "_id": 1 }).await.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Sealed, "{refused}");
     cluster.coffer(&["--timeout", "2s", "count", "load.documents"]).await?.ended_with(3)?;
 

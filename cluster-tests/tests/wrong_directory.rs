@@ -18,7 +18,7 @@ const SOON: Duration = Duration::from_secs(30);
 const FOREIGN: i32 = 76;
 
 /// The exit status of a member whose peers remember later entries.
-const WENT_BACK: i32 = 78;
+const ROLLED_BACK: i32 = 78;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_members_keystore_or_directory_is_refused() -> anyhow::Result<()> {
@@ -75,7 +75,7 @@ async fn an_older_copy_of_its_own_directory_is_refused() -> anyhow::Result<()> {
         let newest = cluster.folder().join(format!("newest-{id}"));
         fs::rename(&own, &newest)?;
         copy_folder(&copy, &own)?;
-        let said = cluster.member_mut(id).start_refused(WENT_BACK, SOON).await?;
+        let said = cluster.member_mut(id).start_refused(ROLLED_BACK, SOON).await?;
         assert!(said.contains("new id"), "it does not say how to rejoin: {said}");
 
         fs::remove_dir_all(&own)?;
@@ -118,7 +118,7 @@ async fn a_log_cut_at_a_frame_is_caught_by_the_peers() -> anyhow::Result<()> {
         let wal = newest_wal(&cluster, victim)?;
         let frames = frame_ends(&wal)?.len();
         cut_after_frame(&wal, frames * 3 / 4)?;
-        let said = cluster.member_mut(victim).start_refused(WENT_BACK, SOON).await?;
+        let said = cluster.member_mut(victim).start_refused(ROLLED_BACK, SOON).await?;
         assert!(said.contains("new id"), "{role} does not say how to rejoin: {said}");
 
         // The rejected start has opened the truncated log, so the whole directory must be restored.

@@ -31,12 +31,12 @@ pub enum Rules {
 }
 
 macro_rules! switches {
-    ($(before $mended:ident { $($(#[$doc:meta])* $switch:ident,)+ })+) => {
+    ($(before $fixed_in:ident { $($(#[$doc:meta])* $switch:ident,)+ })+) => {
         impl Rules {
             $($(
                 $(#[$doc])*
                 pub(crate) fn $switch(self) -> bool {
-                    (self as u8) < Self::$mended as u8
+                    (self as u8) < Self::$fixed_in as u8
                 }
             )+)+
         }

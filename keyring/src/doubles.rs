@@ -61,7 +61,7 @@ impl TestCmk {
         disk: Arc<dyn Disk>,
     ) -> Result<Keyring, UnsealError> {
         if let Some(sealed) = SealedKeystore::open_on(path, &cluster, member, Arc::clone(&disk))? {
-            sealed.vouch(std::slice::from_ref(&self.arn))?;
+            sealed.confirm(std::slice::from_ref(&self.arn))?;
             return sealed.unseal(&self.kms, &self.home).await;
         }
         let params = KeystoreParams { cluster, member, cmk: self.arn.clone(), region: self.home.clone() };

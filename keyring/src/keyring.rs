@@ -317,18 +317,18 @@ impl Keyring {
             whole.put_database(entry);
             return self.commit(writer, whole, events, change);
         };
-        writer.file.add(&additions).inspect_err(|error| self.tell_failure(&events, error))?;
+        writer.file.add(&additions).inspect_err(|error| self.report_failure(&events, error))?;
         writer.additions = Some(additions);
         let mut view = self.inner.view.write();
         change(&mut view.keys);
         Arc::make_mut(&mut view.body).put_database(entry);
         drop(view);
-        self.inner.audience.tell(events);
+        self.inner.audience.notify(events);
         Ok(())
     }
 
-    fn tell_failure(&self, events: &[AuditEvent], error: &FileError) {
-        self.inner.audience.tell(events.iter().map(|event| event.clone().failed(error)).collect());
+    fn report_failure(&self, events: &[AuditEvent], error: &FileError) {
+        self.inner.audience.notify(events.iter().map(|event| event.clone().failed(error)).collect());
     }
 
     /// As `commit`, with a MAC by `master`, or a checksum without it. The previous master key is wiped when it is no
@@ -344,7 +344,7 @@ impl Keyring {
         let audit = self.missing_audit_key(&mut body, master.as_deref())?;
         assert_eq!(body.check(master.is_some()), Ok(()), "an edit keeps the body valid");
         let (bytes, additions) = encode(&body, master.as_deref());
-        writer.file.replace(&bytes).inspect_err(|error| self.tell_failure(&events, error))?;
+        writer.file.replace(&bytes).inspect_err(|error| self.report_failure(&events, error))?;
         writer.additions = additions;
         {
             let mut view = self.inner.view.write();
@@ -358,7 +358,7 @@ impl Keyring {
             }
         }
         writer.master = master;
-        self.inner.audience.tell(events);
+        self.inner.audience.notify(events);
         Ok(())
     }
 

@@ -130,7 +130,7 @@ mod tests {
         let public = |keyring: &Keyring| keyring.peer_key().unwrap().0.public_key();
         let first = public(&Keyring::create(&path, params, &kms).await.unwrap());
         let sealed = SealedKeystore::open(&path, &cluster, MemberId(1)).unwrap().unwrap();
-        sealed.vouch(std::slice::from_ref(&cmk)).unwrap();
+        sealed.confirm(std::slice::from_ref(&cmk)).unwrap();
         let keyring = sealed.unseal(&kms, &home).await.unwrap();
         assert_eq!(public(&keyring), first);
         keyring.rotate_master(&kms, &cmk, &home, 1).await.unwrap();

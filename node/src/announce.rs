@@ -32,7 +32,7 @@ pub(crate) async fn tell_stopping(member: &Arc<Member>, log: &LogStore) {
             // Nobody listens there, and it was not only a connection of before: it has ended.
             Ok(Err(PeerCallError::Silent(reason))) => {
                 tracing::debug!(peer, reason, "can't tell a peer that this member is stopping");
-                let heard = log.peer_memory().recall(peer).map_or(0, |stamp| stamp.incarnation);
+                let heard = log.peer_memory().stamp_of(peer).map_or(0, |stamp| stamp.incarnation);
                 log.peer_memory().note_stopping(peer, heard);
             }
             // It keeps running, is slow, or has a version that doesn't support the call.
@@ -43,7 +43,7 @@ pub(crate) async fn tell_stopping(member: &Arc<Member>, log: &LogStore) {
 }
 
 /// Logs each change of leadership, until it is dropped.
-pub(crate) async fn tell_leadership(raft: &Raft) -> Infallible {
+pub(crate) async fn report_leadership(raft: &Raft) -> Infallible {
     let mut leadership = LeadershipWatch::new(raft);
     let mut before = None;
     loop {

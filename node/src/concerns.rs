@@ -14,7 +14,7 @@ use crate::config::ClusterSection;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Elections take a second or two; what lasts longer is worth a word.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
 pub(crate) async fn monitor_set(member: &Member, raft: &Raft, cluster: &ClusterSection) -> Infallible {
@@ -31,7 +31,7 @@ pub(crate) async fn monitor_set(member: &Member, raft: &Raft, cluster: &ClusterS
             Some(_) => None,
             None => leaderless.or_else(|| Some(Instant::now())),
         };
-        let lasts = leaderless.is_some_and(|since| since.elapsed() > PATIENCE);
+        let lasts = leaderless.is_some_and(|since| since.elapsed() > TIMEOUT);
         let started = now.membership().voter_ids().next().is_some();
         let text = "there is no leader: a majority of the members is unreachable, so writes fail";
         member.concern(Concern::Leader, (lasts && started).then(|| text.to_owned()));
@@ -58,7 +58,7 @@ fn waits_for_set(now: &RaftView<'_>, cluster: &ClusterSection) -> Option<String>
 
 /// On a leader, the members that have not answered for long.
 fn silent(now: &RaftView<'_>) -> Option<String> {
-    let silent: Vec<_> = now.silent(PATIENCE).map(|id| id.to_string()).collect();
+    let silent: Vec<_> = now.silent(TIMEOUT).map(|id| id.to_string()).collect();
     match silent.as_slice() {
         [] => None,
         [one] => Some(format!("member {one} does not respond")),

@@ -29,7 +29,7 @@ pub enum Exit {
     /// The customer took the key away.
     Revoked,
     /// The data directory is older than what the peers remember of this member.
-    WentBack,
+    RolledBack,
     /// A second signal came.
     Killed,
 }
@@ -47,7 +47,7 @@ impl Exit {
         Self::Locked,
         Self::Foreign,
         Self::Revoked,
-        Self::WentBack,
+        Self::RolledBack,
         Self::Killed,
     ];
 
@@ -65,7 +65,7 @@ impl Exit {
             Self::Locked => 75,
             Self::Foreign => 76,
             Self::Revoked => 77,
-            Self::WentBack => 78,
+            Self::RolledBack => 78,
             // As a shell reports a process that SIGINT ended.
             Self::Killed => 130,
         }
@@ -84,7 +84,7 @@ impl Exit {
             Self::Directory | Self::Storage => Some(HelpCode::DiskFailure),
             Self::Locked | Self::Foreign => Some(HelpCode::DirectoryMismatch),
             Self::Revoked => Some(HelpCode::Revoked),
-            Self::WentBack => Some(HelpCode::WentBack),
+            Self::RolledBack => Some(HelpCode::WentBack),
         }
     }
 }
@@ -102,7 +102,7 @@ impl fmt::Display for Exit {
             Self::Locked => "another cofferd uses the data directory",
             Self::Foreign => "the data directory is not this member's",
             Self::Revoked => "access to the customer key was revoked",
-            Self::WentBack => "the data directory is outdated",
+            Self::RolledBack => "the data directory is outdated",
             Self::Killed => "a second signal",
         })
     }

@@ -27,7 +27,7 @@ use coffer_replica::{HandOverError, Ineligible, Member, MemberIdentity, MemberSt
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use crate::announce::{tell_leadership, tell_stopping};
+use crate::announce::{report_leadership, tell_stopping};
 use crate::boot::{BootError, DataDir, IdentityFile, Opened, Origin, Ports, Running};
 use crate::concerns::monitor_set;
 use crate::config::{Config, MemoryPlan};
@@ -241,7 +241,7 @@ async fn serve(
     tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
     let end = tokio::select! {
         never = monitor_set(member, &raft, &config.cluster) => match never {},
-        never = tell_leadership(&raft) => match never {},
+        never = report_leadership(&raft) => match never {},
         never = capacity::watch(keys) => match never {},
         never = rotation::complete_rotations(rotator) => match never {},
         never = leader::lead(commands, rotator, backups, &config.storage, config.health.policy()) => match never {},

@@ -94,8 +94,8 @@ pub(crate) fn end_after(time: Duration, exit: Exit, restarts: bool) {
     let watchdog = thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
         thread::sleep(time + END_GRACE);
         // The log can be on that disk too.
-        let tell = move || tracing::warn!(status = exit.code(), reason = %exit, "exit, although closing has not ended");
-        drop(thread::Builder::new().spawn(tell));
+        let notify = move || tracing::warn!(status = exit.code(), reason = %exit, "exit, although closing has not ended");
+        drop(thread::Builder::new().spawn(notify));
         thread::sleep(LAST_LINE);
         end(exit)
     });

@@ -13,6 +13,6 @@ pub const SIMULATIONS: &[Simulation] = &[
         name: "recall",
         summary: "members start with missing, outdated and correct directories: only correct ones are accepted, \
              without deadlocks",
-        run: crate::boot::recall_simulation::recall,
+        run: crate::boot::rollback_simulation::simulate,
     },
 ];

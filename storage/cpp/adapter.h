@@ -1,5 +1,5 @@
 // The table of Rust functions that RocksDB's file system calls
-// (storage/src/sealed_fs/adapter mirrors it field by field).
+// (storage/src/encrypted_fs/adapter mirrors it field by field).
 //
 // Functions never throw or unwind, and return errors in CofferStatus. Paths
 // and messages are pointer and length, not terminated.

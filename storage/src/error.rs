@@ -6,8 +6,8 @@ use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
 
 use crate::{
+    encrypted_fs::{EncryptedFsError, redact},
     raft_types::wire::WireError,
-    sealed_fs::{SealedFsError, redact},
 };
 
 /// An error of the storage layer.
@@ -39,7 +39,7 @@ pub enum StorageError {
     #[error("the store is closing")]
     Closed,
     /// RocksDB failed, or the encrypted files below it.
-    #[error("{instance}: {}", told(source.as_ref()))]
+    #[error("{instance}: {}", reported(source.as_ref()))]
     Engine {
         /// Directory of the instance, relative to the data directory.
         instance: String,
@@ -48,7 +48,7 @@ pub enum StorageError {
     },
     /// The encrypted file system failed.
     #[error(transparent)]
-    SealedFs(#[from] SealedFsError),
+    EncryptedFs(#[from] EncryptedFsError),
     /// Another file operation failed.
     #[error("{what}: {source}")]
     Io {
@@ -117,7 +117,7 @@ impl StorageError {
     pub(crate) fn is_corruption(&self) -> bool {
         match self {
             Self::Engine { source, .. } => source.kind() == rocksdb::ErrorKind::Corruption,
-            Self::SealedFs(error) => error.is_corruption(),
+            Self::EncryptedFs(error) => error.is_corruption(),
             Self::DamagedImage(_) => true,
             _ => false,
         }
@@ -125,7 +125,7 @@ impl StorageError {
 
     /// Whether the disk has answered a read of an encrypted file with `EIO`, as it does for a bad sector.
     pub(crate) fn is_bad_sector(&self) -> bool {
-        matches!(self, Self::SealedFs(SealedFsError::Io { op: "read", source, .. })
+        matches!(self, Self::EncryptedFs(EncryptedFsError::Io { op: "read", source, .. })
             if source.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()))
     }
 
@@ -143,7 +143,7 @@ impl StorageError {
 
 /// RocksDB's message without possible keys. After a failed write to a file, all later users get only a generic error,
 /// so it refers to the cause.
-fn told(message: &str) -> String {
+fn reported(message: &str) -> String {
     let message = redact(message);
     if message.contains("Seen error. Skip writing buffer") {
         return format!(
@@ -170,8 +170,8 @@ mod tests {
 
     #[test]
     fn a_file_that_failed_before_is_told_with_where_the_cause_is() {
-        let text = told("IO error: Seen error. Skip writing buffer.");
+        let text = reported("IO error: Seen error. Skip writing buffer.");
         assert!(text.starts_with("IO error: Seen error. Skip writing buffer (an earlier write"), "{text}");
-        assert_eq!(told("Corruption: bad block"), "Corruption: bad block");
+        assert_eq!(reported("Corruption: bad block"), "Corruption: bad block");
     }
 }

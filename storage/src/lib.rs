@@ -9,7 +9,7 @@
 //!   ├─ checkpoint   flushes, records, allows purging the log
 //!   ├─ snapshot     a pinned view, streamed to lagging members
 //!   └─ recovery     replays the log before openraft starts
-//!           every file ──► sealed_fs ──► disk
+//!           every file ──► encrypted_fs ──► disk
 //! ```
 //!
 //! Invariants: acknowledged writes are on stable storage in the logs of a majority. A database never contains the
@@ -20,6 +20,7 @@ mod blocking;
 mod checkpoint;
 mod cluster_time;
 mod disk_space;
+pub mod encrypted_fs;
 mod engine;
 mod error;
 mod instance;
@@ -30,7 +31,6 @@ mod options;
 mod panics;
 mod raft_types;
 mod rotation;
-pub mod sealed_fs;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 mod snapshot;
@@ -73,7 +73,7 @@ pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
 pub use instance::{APPLY_STALLS, DamageReport, RepairStage, opener::remove_tree};
 pub use legacy::{needs_wider_limits, required_feature};
-pub use log::{LogStore, PeerMemory, WallClock, went_back};
+pub use log::{LogStore, PeerMemory, WallClock, rolled_back};
 pub use options::{OPEN_DATABASE_BYTES, StorageOptions};
 pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{FEATURE, Feature, Features};

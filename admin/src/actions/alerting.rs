@@ -46,12 +46,12 @@ pub async fn acknowledge(scope: &mut Scope, id: &str, until: Option<Moment>, com
         alert.cluster_id().and_then(|id| project.clusters.get(&id)).filter(|_| alert.resolved.is_none());
     if let Some((cluster, seen)) = cluster.zip(acknowledgement) {
         // For `coffer alerts`. The cluster may well be down, and the acknowledgement holds here anyway.
-        drop(tell_cluster(&app.fleet.link(cluster), &alert, &seen.by).await);
+        drop(notify_cluster(&app.fleet.link(cluster), &alert, &seen.by).await);
     }
     Ok(())
 }
 
-async fn tell_cluster(link: &Link, alert: &Alert, by: &str) -> Result<()> {
+async fn notify_cluster(link: &Link, alert: &Alert, by: &str) -> Result<()> {
     let (keys, leader) = link.leader().await?;
     let mut own = keys.alerts(&leader, false).await?.alerts;
     own.retain(|own| own.kind == alert.condition.kind && own.id.ends_with(&alert.condition.subject));

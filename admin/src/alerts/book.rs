@@ -117,7 +117,7 @@ impl Alert {
         if kind == AlertType::OwnersChanged && self.resolved.is_some() {
             return BTreeSet::new();
         }
-        let mut all: BTreeSet<_> = self.condition.also_tell.iter().cloned().map(Recipient::Email).collect();
+        let mut all: BTreeSet<_> = self.condition.also_notify.iter().cloned().map(Recipient::Email).collect();
         let mut to_owners =
             kind != AlertType::Other || self.condition.critical || self.condition.is_of_tenant();
         let configs = project.alert_configs.values().filter(|config| config.enabled && config.kind == kind);

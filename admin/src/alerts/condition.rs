@@ -19,7 +19,7 @@ const TENANT_KINDS: [&str; 4] =
     ["tenant_revoked", "tenant_key_refused", "tenant_key_failing", "tenant_stuck"];
 
 /// A rotation waits for each member in turn, so it counts as held up only after so many times `notices.patience`.
-const ROTATION_PATIENCE: u32 = 10;
+const ROTATION_DELAY_FACTOR: u32 = 10;
 
 /// As members warn of their own.
 const CERTIFICATE_WARNING: i64 = 30 * DAY;
@@ -35,7 +35,7 @@ pub struct Condition {
     pub help_code: String,
     pub text: String,
     /// Addresses to tell besides the usual ones.
-    pub also_tell: Vec<String>,
+    pub also_notify: Vec<String>,
     /// How many times `notices.patience` it must last to become an alert.
     pub patience: u32,
 }
@@ -173,7 +173,7 @@ impl Observation {
                 if one.is_of_data { (Condition::DATA_GRANT, "CK0094") } else { ("owners_changed", "CK0073") };
             Condition {
                 subject: one.id.to_string(),
-                also_tell: one.former_owners.clone(),
+                also_notify: one.former_owners.clone(),
                 ..Condition::new(kind, SET, help_code, one.text.clone())
             }
         });
@@ -208,7 +208,7 @@ impl Observation {
         if let Some(task) = view.tasks().find(|task| !task.waiting_for.is_empty()) {
             let text = capitalized(&task.waiting_for);
             seen.add(Condition {
-                patience: ROTATION_PATIENCE,
+                patience: ROTATION_DELAY_FACTOR,
                 ..Condition::new("rotation_held_up", SET, "CK0093", text)
             });
         }

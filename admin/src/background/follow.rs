@@ -68,7 +68,7 @@ pub async fn follow(app: &App, place: Place) -> Result<()> {
 
 /// Confirms the project's key to a sealed member that waits for exactly that (CK0025). A member accepts a key that its file
 /// doesn't name only from its peers or an operator, so one without peers would not start after its owner changed the key.
-pub async fn vouch(app: &App, place: Place, link: &Link) -> Result<()> {
+pub async fn confirm(app: &App, place: Place, link: &Link) -> Result<()> {
     let organization = app.records.get(place.organization);
     let view = link.view();
     let Some(key) = place.find(organization.as_deref()).and_then(|(project, _)| project.key.as_ref()) else {

@@ -175,7 +175,7 @@ async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
         let mut next_try = tokio::time::Instant::now();
         loop {
             sleep(PERIOD).await;
-            if let Err(problem) = follow::vouch(&app, place, &link).await {
+            if let Err(problem) = follow::confirm(&app, place, &link).await {
                 tracing::debug!(cluster = %place.cluster, %problem, "can't confirm the key");
             }
             if link.are_details_due().await

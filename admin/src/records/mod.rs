@@ -152,7 +152,7 @@ impl Records {
     }
 
     async fn read_changes(&self, progress: &mut BTreeMap<Id, Progress>) -> Result<()> {
-        let went_back = |id| {
+        let rolled_back = |id| {
             Problem::unavailable(format!(
                 "The record of organization {id} is missing or older than its local copy. If a backup was restored, \
                  an operator must run `coffer-admin recover`."
@@ -160,13 +160,13 @@ impl Records {
         };
         let stored = self.database.revisions().await?;
         if let Some(lost) = self.all().iter().find(|known| !stored.contains_key(&known.id)) {
-            return Err(went_back(lost.id));
+            return Err(rolled_back(lost.id));
         }
         for (id, revision) in stored {
             if progress.get(&id).is_none_or(|known| known.revision != revision) {
                 let organization = self.database.read(id).await?;
                 if self.get(id).is_some_and(|known| known.revision > organization.revision) {
-                    return Err(went_back(id));
+                    return Err(rolled_back(id));
                 }
                 self.take(organization, progress);
                 self.reads.fetch_add(1, Ordering::Relaxed);

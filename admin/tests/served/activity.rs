@@ -44,7 +44,7 @@ async fn events_are_kept_once_and_come_back_from_the_records() -> Result<()> {
     let newest = admin.owner.get(&format!("{all}?topic=SIGN_INS")).await?.json()["events"][0].take();
     let stored = cluster.client()?.database("coffer_admin").collection("activity");
     let filter = doc! { "_id": { "$regex": text(&newest["id"]) } };
-    wait_for("the copy", PATIENCE, async || {
+    wait_for("the copy", TIMEOUT, async || {
         stored.find_one(&filter, Default::default()).await.ok().flatten().ok_or(String::new())
     })
     .await?;
@@ -70,7 +70,7 @@ async fn events_are_kept_once_and_come_back_from_the_records() -> Result<()> {
     cluster.stop_all().await?;
     fs::remove_dir_all(cluster.member(1).data_dir().join("audit"))?;
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     let ada = admin.anonymous.as_person(OWNER).await?;
     let project = page_of(&group);
     ada.until(&format!("{project}/report"), |page| {

@@ -16,7 +16,7 @@ const HIDDEN: &str = "sa-east-1";
 
 /// Waits until `coffer kms inventory` has every text.
 async fn inventory(cluster: &Cluster, texts: &[&str]) -> Result<String> {
-    wait_for("the list of keys", PATIENCE, async || {
+    wait_for("the list of keys", TIMEOUT, async || {
         let list = cluster.coffer(&["kms", "inventory"]).await.map_err(|error| error.to_string())?.stdout;
         if texts.iter().all(|text| list.contains(text)) { Ok(list) } else { Err(list) }
     })
@@ -35,7 +35,7 @@ async fn a_replica_that_members_may_not_describe_prevents_the_all_clear() -> Res
     cluster.member_mut(1).environment("AWS_ENDPOINT_URL_KMS", &url);
     cluster.member_mut(1).configure(|settings| _ = settings.raw("encryption.endpoints", "{}"))?;
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project("Shop").await?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;

@@ -31,7 +31,7 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
 
     browse(&admin, &cluster, "tune", &key).await?;
     browse(&admin, &cluster, "revoke", &key).await?;
-    assert!(cluster.all_exited(PATIENCE).await?.iter().all(|(_, status)| status.code() == Some(77)));
+    assert!(cluster.all_exited(TIMEOUT).await?.iter().all(|(_, status)| status.code() == Some(77)));
     for words in ["members will stop", "does not answer since it was denied the key"] {
         mail.until(words, |inbox| inbox.letters.iter().any(|letter| letter.body.contains(words))).await?;
     }
@@ -41,7 +41,7 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
     browse(&admin, &cluster, "revoked", &key).await?;
     cluster.aws().owner().enable_key(&key);
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     service.until(&path, |reply| reply.json()["awsKms"]["valid"] == true).await?;
 
     // The key has a replica, but the project doesn't list its Region.
@@ -70,7 +70,7 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
             })
             .await?;
     }
-    cluster.wait_keys("the other Region", PATIENCE, |key| key.home_region == FALLBACK).await?;
+    cluster.wait_keys("the other Region", TIMEOUT, |key| key.home_region == FALLBACK).await?;
     admin.stop().await?;
     cluster.finish_expecting(&["denied", "denial", "revoked", "unreachable"])
 }

@@ -52,7 +52,7 @@ async fn atlas_s_fields_move_a_cluster_to_azure_and_on_to_google() -> Result<()>
     let saved = ada.submit(&page, &standby(&azure.key)).await?;
     assert!(saved.text.contains("Remove a standby key"), "{}", saved.text);
     cluster
-        .wait_keys("a standby key", PATIENCE, |key| key.regions.iter().any(|one| one.region == "standby"))
+        .wait_keys("a standby key", TIMEOUT, |key| key.regions.iter().any(|one| one.region == "standby"))
         .await?;
     let removed = ada.submit(&page, &[("action", "remove-standby"), ("cluster", "orders")]).await?;
     assert!(removed.text.contains("orders: none"), "{}", removed.text);

@@ -62,7 +62,7 @@ async fn the_documented_call_moves_three_members_to_a_new_key_and_role() -> Resu
     cluster.member_mut(follower).kill();
     assert!(text(&patch().await?["detail"]).ends_with("(CK0043)"));
     cluster.member_mut(follower).start()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
 
     let answer = patch().await?;
     assert_eq!(
@@ -76,8 +76,8 @@ async fn the_documented_call_moves_three_members_to_a_new_key_and_role() -> Resu
     wait_wrapped_by(&cluster, &new).await?;
     cluster.kill_all()?;
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
-    cluster.wait_keys("the role", PATIENCE, |key| key.role_arn.ends_with("role/owner")).await?;
+    cluster.wait_serving(TIMEOUT).await?;
+    cluster.wait_keys("the role", TIMEOUT, |key| key.role_arn.ends_with("role/owner")).await?;
     admin.stop().await?;
     cluster.finish_expecting(&["kms_unreachable"])
 }
@@ -150,7 +150,7 @@ async fn refusals_have_the_codes_of_atlas_and_change_nothing() -> Result<()> {
         .owner
         .until(&format!("{group}/alerts?status=OPEN"), |reply| reply.text.contains("settings_differ"))
         .await?;
-    cluster.wait_keys("a public network", PATIENCE, |key| key.private_network == "inactive").await?;
+    cluster.wait_keys("a public network", TIMEOUT, |key| key.private_network == "inactive").await?;
     admin.stop().await?;
     cluster.finish_expecting(&["kms_unreachable"])
 }

@@ -22,7 +22,7 @@ async fn prometheus_watches_three_members_and_a_disabled_key_fires_its_rule() ->
         member.configure(|settings| _ = settings.text("metrics.address", address))?;
     }
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     let mut admin = Admin::start(&cluster).await?;
     let group = admin.project(PROJECT).await?;
     let store = cluster.folder().join("store");
@@ -49,7 +49,7 @@ async fn prometheus_watches_three_members_and_a_disabled_key_fires_its_rule() ->
         "disable": [Binaries::find()?.coffer, "dev-kms", "--dir", cluster.kms().dir(), "disable", cluster.kms().cmk().to_string()],
     });
     admin.run(Program::Python("monitoring.py"), &cluster, scene).await?;
-    cluster.all_exited(PATIENCE).await?;
+    cluster.all_exited(TIMEOUT).await?;
     admin.stop().await?;
     cluster.finish_expecting(&["denied", "denial", "revoked", "backup_key_unusable"])
 }

@@ -28,7 +28,7 @@ async fn seal(cluster: &mut Cluster, region: &str, members: &[u64]) -> Result<()
         cluster.member_mut(*id).start()?;
     }
     for id in members {
-        cluster.member(*id).wait_state(MemberState::Sealed, PATIENCE).await?;
+        cluster.member(*id).wait_state(MemberState::Sealed, TIMEOUT).await?;
     }
     Ok(())
 }
@@ -38,7 +38,7 @@ async fn drop_fallbacks(admin: &Admin, cluster: &Cluster, group: &str) -> Result
     admin.idle(group).await?;
     let change = json!({ "awsKms": { "fallbackRegions": [] } });
     admin.owner.ok("PATCH", &format!("{group}/encryptionAtRest"), change).await?;
-    cluster.wait_keys("one Region", PATIENCE, |key| key.regions.len() == 1).await?;
+    cluster.wait_keys("one Region", TIMEOUT, |key| key.regions.len() == 1).await?;
     admin.idle(group).await
 }
 
@@ -58,7 +58,7 @@ async fn patch(admin: &Admin, (group, key): &(String, String), change: Value) ->
 
 async fn wait_at_home_in(cluster: &Cluster, region: &str) -> Result<()> {
     cluster
-        .wait_keys("the new home Region", PATIENCE, |key| {
+        .wait_keys("the new home Region", TIMEOUT, |key| {
             (key.home_region.as_str(), key.region.as_str(), key.override_region.as_str())
                 == (region, region, "")
         })
@@ -88,7 +88,7 @@ async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_de
     let answer = patch(&admin, &project, to("EU_WEST_1")).await?;
     assert_eq!(answer["awsKms"]["region"], "EU_WEST_1", "{answer}");
     assert_eq!(answer["awsKms"]["fallbackRegions"], json!(["US_EAST_1"]));
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     wait_at_home_in(&cluster, FALLBACK).await?;
     admin
         .owner
@@ -112,7 +112,7 @@ async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_de
     cluster.member_mut(3).kill();
     cluster.aws().owner().disable_key(&cmk);
     for id in [1, 2] {
-        assert_eq!(cluster.member_mut(id).exited(PATIENCE).await?.code(), Some(77));
+        assert_eq!(cluster.member_mut(id).exited(TIMEOUT).await?.code(), Some(77));
     }
     seal(&mut cluster, HOME, &[1, 2, 3]).await?;
     admin.restart().await?;
@@ -141,7 +141,7 @@ async fn the_new_region_waits_over_a_restart_for_records_that_are_elsewhere() ->
     seal(&mut cluster, HOME, &[1]).await?;
     let answer = patch(&admin, &project, json!({ "region": "EU_WEST_1" })).await?;
     assert_eq!(answer["awsKms"]["region"], "EU_WEST_1", "{answer}");
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     admin.restart().await?;
     assert_eq!(admin.owner.get(&path).await?.json(), answer);
     let repeated = admin.owner.ok("PATCH", &path, json!({ "awsKms": { "region": "EU_WEST_1" } })).await?;

@@ -25,7 +25,7 @@ async fn the_records_return_from_a_backup_and_revoked_access_does_not() -> Resul
     cluster.coffer(&["user", "grant", "CN=operator", "projectOwner"]).await?.succeeded()?;
     cluster.coffer(&["backup", "set", "--to", &store]).await?.succeeded()?;
     let backups = cluster.client()?.backups();
-    let backup = wait_for("a backup", PATIENCE, async || {
+    let backup = wait_for("a backup", TIMEOUT, async || {
         backups.show().await.map_err(|error| error.to_string())?.newest.ok_or("none".to_owned())
     })
     .await?;
@@ -44,7 +44,7 @@ async fn the_records_return_from_a_backup_and_revoked_access_does_not() -> Resul
     let restore = ["restore", "--from", &store, "--backup", &backup.id.to_string()];
     cluster.member(1).cofferd(&restore).await?.succeeded()?;
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     assert!(admin.project("Other").await.unwrap_err().to_string().contains("SERVICE_UNAVAILABLE"));
 
     let recover = format!("recover --endpoints {} --certs ../certs", cluster.endpoints().join(","));

@@ -32,9 +32,9 @@ async fn after_a_failover_it_has_its_reason_and_names_the_replica_that_still_ope
     let replica = cluster.aws().cmk_in(FALLBACK);
 
     cluster.aws().region(HOME).set(ServiceFault::Refused).await?;
-    cluster.wait_keys("a failover", PATIENCE, |key| key.failed_over).await?;
+    cluster.wait_keys("a failover", TIMEOUT, |key| key.failed_over).await?;
     cluster.aws().region(HOME).set(ServiceFault::None).await?;
-    cluster.wait_keys("home", PATIENCE, |key| key.regions[0].verdict == "accessible").await?;
+    cluster.wait_keys("home", TIMEOUT, |key| key.regions[0].verdict == "accessible").await?;
     cluster.aws().owner().disable_key(&home);
     let is_denial = |body: &str| body.starts_with("The key is denied");
     let letters =
@@ -47,7 +47,7 @@ async fn after_a_failover_it_has_its_reason_and_names_the_replica_that_still_ope
     assert!(notice.contains("in us-east-1: Disabled at"), "{notice}");
 
     // No member runs, the records are gone with them, and coffer-admin has only its own disk.
-    cluster.all_exited(PATIENCE).await?;
+    cluster.all_exited(TIMEOUT).await?;
     mail.until("the stop", |inbox| inbox.letters.iter().any(|one| one.body.starts_with("Member 1 is down")))
         .await?;
     admin.restart().await?;

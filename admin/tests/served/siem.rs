@@ -133,7 +133,7 @@ async fn the_events_of_three_members_and_the_console_arrive_in_order_after_outag
 
     // One receiver doesn't hold up the other.
     let arrived = async |lines: &dyn Fn() -> String, words: &str| {
-        wait_for("all events", PATIENCE, async || check(&lines(), words, &cluster)).await
+        wait_for("all events", TIMEOUT, async || check(&lines(), words, &cluster)).await
     };
     let by_https = || https.lines.lock().clone();
     arrived(&by_https, "Adopted the cluster").await?;

@@ -43,7 +43,7 @@ async fn people_sign_in_by_a_provider_and_with_codes_that_work_once_also_in_an_o
     assert!(ada.get(&format!("{project}/advanced")).await?.text.contains("AWS KMS key"));
 
     cluster.start_all()?;
-    cluster.wait_serving(PATIENCE).await?;
+    cluster.wait_serving(TIMEOUT).await?;
     admin.add_owner(OWNER, "Example").await?;
     ada.until("/", |page| page.text.contains("<h1>Sign in")).await?;
     assert_eq!(

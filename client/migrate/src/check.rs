@@ -18,7 +18,7 @@ use crate::search_indexes;
 use crate::server::documents_in;
 use crate::split::Router;
 use crate::target::state::{self, State};
-use crate::users::{self, Fate, TABLES, owns_key};
+use crate::users::{self, PlannedAction, TABLES, owns_key};
 use crate::{Error, Pending, Server};
 
 /// Those of `create` that Coffer has.
@@ -334,9 +334,9 @@ impl Plan<'_> {
             let policy = users::policy(self.source, self.target, &self.state).await?;
             for account in table.survey(self.source, self.target, policy).await? {
                 let own = account.source.as_ref().and_then(|entry| remark_on(entry, self.is_to_coffer()));
-                let remark = match (account.fate, account.note(), own) {
-                    (Fate::Stays(_), Some(note), _) => Some((Verdict::Stays, note)),
-                    (Fate::Dropped, Some(note), _) => Some((Verdict::Dropped, note)),
+                let remark = match (account.planned_action, account.note(), own) {
+                    (PlannedAction::Stays(_), Some(note), _) => Some((Verdict::Stays, note)),
+                    (PlannedAction::Dropped, Some(note), _) => Some((Verdict::Dropped, note)),
                     (_, Some(note), Some((verdict, own))) => Some((verdict, format!("{note}; {own}"))),
                     (_, Some(note), None) => Some((Verdict::Changes, note)),
                     (_, None, own) => own,

@@ -58,7 +58,7 @@ const TRANSIENT_LABELS: [&str; 6] = [
 ];
 
 /// How long a command goes on with failures, of which none is further from the last than [`HEALTHY`].
-const PATIENCE: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(900);
 const HEALTHY: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -166,7 +166,7 @@ impl Progress {
             };
             if begun.elapsed() > HEALTHY {
                 failing_since = Instant::now();
-            } else if failing_since.elapsed() > PATIENCE {
+            } else if failing_since.elapsed() > TIMEOUT {
                 return Err(Error::Unavailable(format!("{error}; repeat the command to continue")));
             }
             if error != last {

@@ -13,7 +13,7 @@ use crate::server::Time;
 use crate::{Error, Migration, Server};
 
 /// How long `finish` waits for the open transactions of the source. Those of other databases can't be told apart.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// After this time, a server with default settings has aborted a transaction: a minute, and half of one until MongoDB looks.
@@ -84,7 +84,7 @@ impl Migration {
             still_open.retain(|one| now_open.contains(one));
             match still_open.first() {
                 None => break,
-                Some(one) if begun.elapsed() > PATIENCE => {
+                Some(one) if begun.elapsed() > TIMEOUT => {
                     self.require_quiet(since).await?;
                     return Err(Error::Refused(format!(
                         "{one} is still open in the source, and the target would miss its writes: let it end or abort \

@@ -47,8 +47,8 @@ impl Script {
             }
             Step::Fail(status) => Err(status),
             Step::Hang => std::future::pending().await,
-            Step::ServeWhen(told) => {
-                told.notified().await;
+            Step::ServeWhen(reported) => {
+                reported.notified().await;
                 serve.await.map(Response::new)
             }
         }

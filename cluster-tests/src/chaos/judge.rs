@@ -10,7 +10,7 @@ use super::nemesis::NemesisReport;
 use super::{RunOptions, RunOutcome};
 use crate::checkers::Finding;
 use crate::cluster::Cluster;
-use crate::faults::{Battlefield, tenant_data, tenants};
+use crate::faults::{ClusterUnderTest, tenant_data, tenants};
 use crate::history::{History, edn};
 use crate::invariants::{ForwardOnly, MembersEvidence, identical_members, judge_members, members};
 use crate::report::{self, Leadership, RunReport, Timeline};
@@ -32,7 +32,7 @@ pub(super) struct Evidence<'a> {
 }
 
 /// Checks the histories and the members. Histories are written first, so that they are available for analysis.
-pub(super) async fn judge(field: Battlefield, evidence: Evidence<'_>) -> anyhow::Result<RunOutcome> {
+pub(super) async fn judge(field: ClusterUnderTest, evidence: Evidence<'_>) -> anyhow::Result<RunOutcome> {
     let Evidence { options, workloads, histories, faults, unread, leaderships, forward, length, marker } =
         evidence;
     let mut findings = Vec::new();
@@ -80,7 +80,7 @@ fn write(options: &RunOptions, done: &RunReport) -> anyhow::Result<()> {
 
 /// The invariants of the members.
 async fn judge_replica_set(
-    mut field: Battlefield,
+    mut field: ClusterUnderTest,
     options: &RunOptions,
     faults: &NemesisReport,
     evidence: MembersEvidence<'_>,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::recovery::serves_again;
 use super::schedule::{Schedule, Step};
 use super::watcher::Watcher;
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 use crate::report::FaultSpan;
 
 /// How often to check whether members have exited, while idle.
@@ -26,7 +26,7 @@ struct Active {
 
 /// Does faults to a field.
 pub struct Nemesis<'a> {
-    field: &'a mut Battlefield,
+    field: &'a mut ClusterUnderTest,
     faults: Vec<Box<dyn Fault>>,
     at_once: usize,
     recovery: Duration,
@@ -55,7 +55,7 @@ pub struct NemesisReport {
 impl<'a> Nemesis<'a> {
     /// A nemesis with these faults. `start` is the start of the run.
     pub fn new(
-        field: &'a mut Battlefield,
+        field: &'a mut ClusterUnderTest,
         faults: Vec<Box<dyn Fault>>,
         (at_once, recovery): (usize, Duration),
         start: Instant,
@@ -85,7 +85,7 @@ impl<'a> Nemesis<'a> {
     /// and the replica set must recover. A violation ends it early.
     pub async fn run(mut self, schedule: Schedule, length: Duration, min_faults: usize) -> NemesisReport {
         let end = Instant::now() + length;
-        self.tell_members();
+        self.notify_members();
         for step in schedule {
             let installed = self.spans.iter().filter(|span| span.outcome == "installed").count();
             if (Instant::now() >= end && installed >= min_faults) || !self.violations.is_empty() {
@@ -154,7 +154,7 @@ impl<'a> Nemesis<'a> {
             // A skipped fault has no reservations.
             self.field.release(name);
         }
-        self.tell_members();
+        self.notify_members();
     }
 
     /// Waits until `until`, lifts faults that are due, and checks for members that have exited.
@@ -182,7 +182,7 @@ impl<'a> Nemesis<'a> {
         if let Err(error) = lifted {
             self.violated(format!("removing {name}: {error:#}"));
         }
-        self.tell_members();
+        self.notify_members();
     }
 
     async fn lift_all(&mut self) {
@@ -248,7 +248,7 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Publishes the current members.
-    fn tell_members(&mut self) {
+    fn notify_members(&mut self) {
         if let Err(error) = self.field.roll_out_members() {
             self.violated(format!("configuring the members: {error:#}"));
         }

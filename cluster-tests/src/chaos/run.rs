@@ -16,7 +16,7 @@ use super::watcher::Watcher;
 use super::{RunOptions, judge};
 use crate::ClusterBuilder;
 use crate::cluster::Cluster;
-use crate::faults::{self, Battlefield, Fault, tenant_data, tenants};
+use crate::faults::{self, ClusterUnderTest, Fault, tenant_data, tenants};
 use crate::history::History;
 use crate::kms::KeyServer;
 use crate::report::RunReport;
@@ -57,7 +57,7 @@ pub async fn run_with(
     let watcher = Watcher::start(members.clone(), start);
     let marker = format!("marker-{:016x}{:016x}", rng.random::<u64>(), rng.random::<u64>());
     let markers = Markers::start(&cluster.client()?, marker);
-    let mut field = Battlefield::new(cluster);
+    let mut field = ClusterUnderTest::new(cluster);
     let mut clients = Vec::new();
     for workload in &workloads {
         let own = ClientsOptions {

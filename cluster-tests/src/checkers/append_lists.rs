@@ -195,7 +195,7 @@ impl<'a> List<'a> {
             let before = latest.last().copied().flatten();
             latest.push(own.into_iter().chain(before).max_by_key(|append| operations[*append].invoked()));
         }
-        let mut told = std::collections::HashSet::new();
+        let mut reported = std::collections::HashSet::new();
         for (source, elements) in &self.reads {
             let invoked = operations[*source].invoked();
             let returned = operations[*source].returned();
@@ -211,7 +211,7 @@ impl<'a> List<'a> {
             }
             let missing = lost.partition_point(|(time, ..)| *time < invoked);
             for (_, append, element) in &lost[..missing] {
-                if told.insert(*append) {
+                if reported.insert(*append) {
                     judgement
                         .add(format!("{} was acknowledged but is lost", Show(element)), [*append, *source]);
                 }

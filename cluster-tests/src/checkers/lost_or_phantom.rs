@@ -142,12 +142,12 @@ fn losses(
     }
     let mut known: Vec<(&Value, &Operation<'_>)> = known.into_iter().collect();
     known.sort_by_key(|(element, since)| (since.returned(), *element));
-    let mut told = HashSet::new();
+    let mut reported = HashSet::new();
     for (read, elements) in reads.iter() {
         let due = &known[..known.partition_point(|(_, since)| since.returned() < read.invoked())];
         let present: HashSet<&Value> = elements.iter().collect();
         for (element, since) in due {
-            if !present.contains(element) && told.insert(*element) && room(violations) {
+            if !present.contains(element) && reported.insert(*element) && room(violations) {
                 let what = format!(
                     "a read misses {}, which was acknowledged or read before it started",
                     Show(element)

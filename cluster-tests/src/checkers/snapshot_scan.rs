@@ -153,7 +153,7 @@ fn in_real_time(
     called_in_order.sort_by_key(|scan| scans[*scan].0.invoked());
 
     let mut least: Vec<(i64, Option<&Operation<'_>>)> = vec![(0, None); DOCUMENTS as usize];
-    let mut told: HashSet<(usize, i64)> = HashSet::new();
+    let mut reported: HashSet<(usize, i64)> = HashSet::new();
     for scan in called_in_order {
         let (operation, versions) = &scans[scan];
         while let Some((document, version, bump)) =
@@ -174,7 +174,7 @@ fn in_real_time(
         for (document, version) in versions.iter().enumerate() {
             let (known, by) = least[document];
             if let Some(by) = by.filter(|_| known > *version)
-                && told.insert((document, known))
+                && reported.insert((document, known))
             {
                 let what = format!(
                     "document {document} has version {version}, but {known} was acknowledged or read \
@@ -188,7 +188,7 @@ fn in_real_time(
             match called.get(&(document, *version)) {
                 Some(bump) if bump.invoked() < operation.returned() => {}
                 found => {
-                    if told.insert((document, *version)) {
+                    if reported.insert((document, *version)) {
                         let what = format!(
                             "document {document} has version {version}, which was refused or not written \
                              yet"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use coffer_client::{Client, ClientOptions, Error, ErrorKind};
 
-use super::{Battlefield, Injection};
+use super::{ClusterUnderTest, Injection};
 
 /// The timeout of an operation: changing the settings makes every member test them against every Region.
 const CALL: Duration = Duration::from_secs(15);
@@ -13,7 +13,7 @@ const CALL: Duration = Duration::from_secs(15);
 ///
 /// # Errors
 /// If the driver rejects its options.
-pub(super) fn operator(field: &Battlefield) -> anyhow::Result<Client> {
+pub(super) fn operator(field: &ClusterUnderTest) -> anyhow::Result<Client> {
     field.cluster.client_with(ClientOptions { deadline: CALL, ..ClientOptions::default() })
 }
 

@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::{Battlefield, Fault, Injection};
+use super::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "clock-jump";
 
@@ -44,7 +44,11 @@ impl Fault for ClockJump {
         Duration::from_secs(2)..=Duration::from_secs(8)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if !field.cluster.has_clocks() {
             let why = "the members have no separate clocks: the replica set was created without them, or this is \
                  not Linux";
@@ -61,7 +65,7 @@ impl Fault for ClockJump {
         Ok(Injection::Installed(format!("the clock of member {id} differs by {offset:+} s")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.victim.take().filter(|id| field.cluster.ids().contains(id)) {
             field.cluster.set_clock(id, 0)?;
         }

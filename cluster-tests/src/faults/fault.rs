@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use super::Battlefield;
+use super::ClusterUnderTest;
 
 /// A fault that can be injected into a replica set, and lifted.
 #[async_trait]
@@ -25,14 +25,18 @@ pub trait Fault: Send {
     /// # Errors
     /// Only if the harness itself failed, or a member visibly violated an invariant (it exited with a status that the
     /// fault doesn't explain); both end the run as failed.
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection>;
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection>;
 
     /// Lifts the fault. Called once after [`Injection::Installed`] and [`Injection::Unknown`], also for momentary
     /// faults. Need not wait until the members have recovered.
     ///
     /// # Errors
     /// As for [`Fault::install`].
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()>;
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()>;
 
     /// Parts of ERROR lines that members can log because of it.
     fn expected_errors(&self) -> &'static [&'static str] {

@@ -6,14 +6,14 @@ use std::time::Duration;
 use coffer_proto::v1::{MemberState, RaftRole};
 use tokio::time::{Instant, sleep};
 
-use super::Battlefield;
+use super::ClusterUnderTest;
 use crate::wait::POLL;
 
 /// How long a fault waits for a leader as its victim.
 const WAIT: Duration = Duration::from_secs(5);
 
 /// The member that reports itself as the leader in the highest term; `None` if there is none for a while.
-pub(super) async fn leader(field: &Battlefield) -> Option<u64> {
+pub(super) async fn leader(field: &ClusterUnderTest) -> Option<u64> {
     let until = Instant::now() + WAIT;
     while Instant::now() < until {
         let mut best = None;
@@ -32,7 +32,7 @@ pub(super) async fn leader(field: &Battlefield) -> Option<u64> {
 }
 
 /// Waits until member `id` serves. Returns whether it does.
-pub(super) async fn serves(field: &Battlefield, id: u64, until: Instant) -> bool {
+pub(super) async fn serves(field: &ClusterUnderTest, id: u64, until: Instant) -> bool {
     while Instant::now() < until {
         let status = field.cluster.member(id).status().await;
         if status.is_ok_and(|status| status.state() == MemberState::Serving) {

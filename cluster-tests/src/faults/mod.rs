@@ -3,12 +3,12 @@
 //! Invariants:
 //! - A fault reports its result: installed, skipped (with the reason), or unknown (it may be active).
 //! - Installed faults are lifted, at the latest at the end of the run, also after an error.
-//! - Faults stay within what a replica set must survive: [`Battlefield`] tracks the members that are down.
+//! - Faults stay within what a replica set must survive: [`ClusterUnderTest`] tracks the members that are down.
 
-mod battlefield;
 mod calls;
 pub mod clients;
 mod clock_jump;
+mod cluster_under_test;
 pub mod directories;
 pub mod disk;
 mod fault;
@@ -23,9 +23,9 @@ mod settings;
 pub mod tenant_data;
 pub mod tenants;
 
-pub use battlefield::{Battlefield, NetworkPart};
 pub use clients::{client_faults, heavy_faults};
 pub use clock_jump::{ClockJump, clock_faults};
+pub use cluster_under_test::{ClusterUnderTest, NetworkPart};
 pub use directories::directory_faults;
 pub use disk::disk_faults;
 pub use fault::{Fault, Injection};

@@ -5,9 +5,9 @@
 
 use anyhow::Context;
 
-use super::Battlefield;
+use super::ClusterUnderTest;
 
-impl Battlefield {
+impl ClusterUnderTest {
     /// Writes the current members into the configuration files of all; each start reads its file.
     ///
     /// # Errors

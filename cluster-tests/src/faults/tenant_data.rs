@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::calls::{answered, called, operator};
 use super::tenants::is_of_bystander;
-use super::{Battlefield, Fault, Injection};
+use super::{ClusterUnderTest, Fault, Injection};
 use crate::cluster::Cluster;
 use crate::damage::{self, DamagedFile, tenant_tables};
 use crate::settings::Settings;
@@ -74,7 +74,7 @@ pub async fn verify_backups(cluster: &Cluster, deadline: Duration) -> anyhow::Re
 }
 
 /// The file that a fault has damaged, unless it was replaced or its member has left.
-pub(super) fn unrepaired(field: &Battlefield) -> Option<&DamagedFile> {
+pub(super) fn unrepaired(field: &ClusterUnderTest) -> Option<&DamagedFile> {
     field.damaged_file.as_ref().filter(|file| field.cluster.ids().contains(&file.member) && file.exists())
 }
 
@@ -100,7 +100,11 @@ impl Fault for DataFault {
         Duration::ZERO..=Duration::ZERO
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let client = operator(field)?;
         match self {
             Self::Damage => flip_bit(field, &client, rng).await,
@@ -113,7 +117,7 @@ impl Fault for DataFault {
         }
     }
 
-    async fn lift(&mut self, _: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, _: &mut ClusterUnderTest) -> anyhow::Result<()> {
         Ok(())
     }
 
@@ -126,7 +130,7 @@ impl Fault for DataFault {
 }
 
 async fn flip_bit(
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     client: &Client,
     rng: &mut ChaCha8Rng,
 ) -> anyhow::Result<Injection> {

@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinHandle;
 
 use super::calls::{called, operator};
-use super::{Battlefield, Fault, Injection};
+use super::{ClusterUnderTest, Fault, Injection};
 use crate::cluster::Cluster;
 use crate::history::{History, is_key_error};
 use crate::wait::wait_for;
@@ -203,7 +203,11 @@ impl Fault for TenantFault {
         }
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let (name, region, _) = *[EARLY, LATE].choose(rng).expect("there are two");
         let admin = field.cluster.kms().admin().clone();
         let region = Region::parse(region)?;
@@ -244,7 +248,7 @@ impl Fault for TenantFault {
         ))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(flapping) = self.flapping.take() {
             flapping.abort();
             drop(flapping.await);

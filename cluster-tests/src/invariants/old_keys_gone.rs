@@ -5,8 +5,8 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 
+use crate::encrypted_headers::encrypted_headers;
 use crate::keystore_file::KeystoreFile;
-use crate::sealed_headers::sealed_headers;
 
 /// Checks the keystore and the headers of the files in a member's data directory. The log's key may have several
 /// versions: an old one is destroyed after the purge.
@@ -32,7 +32,7 @@ fn check(data_dir: &Path, keystore: &KeystoreFile) -> anyhow::Result<()> {
     let databases = data_dir.join("data").join(keystore.generation.to_string());
     let own = keystore.databases.iter().map(|(id, keys)| (databases.join(format!("{id:016x}")), keys));
     for (dir, keys) in own.chain([(raft, &keystore.raft)]) {
-        let found = sealed_headers(&dir)?;
+        let found = encrypted_headers(&dir)?;
         ensure!(
             found.versions.is_subset(keys),
             "files in {} are encrypted with versions {:?}, but the keystore has {keys:?}",

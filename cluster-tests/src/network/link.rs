@@ -101,7 +101,7 @@ impl Link {
             sleep(pause).await;
         }
         let state = self.state();
-        let lost = fate(state, &mut self.inner.lock().rng);
+        let lost = planned_action(state, &mut self.inner.lock().rng);
         let lost = lost.ok_or_else(|| self.broken())?;
         if lost > 0 {
             self.count(|counts| counts.losses += 1);
@@ -129,7 +129,7 @@ impl Link {
 }
 
 /// How often a segment is lost before it arrives; `None`: it ends the connection.
-fn fate(state: LinkState, rng: &mut ChaCha8Rng) -> Option<u32> {
+fn planned_action(state: LinkState, rng: &mut ChaCha8Rng) -> Option<u32> {
     if state.reset > 0.0 && rng.random_bool(state.reset.min(1.0)) {
         return None;
     }
@@ -169,21 +169,22 @@ mod tests {
 
     #[test]
     fn the_same_seed_loses_the_same_segments() {
-        let fates = |seed| {
+        let planned_actions = |seed| {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let fates: Vec<_> = (0..200).map(|_| fate(LinkState::lossy(0.3, 0.02), &mut rng)).collect();
-            fates
+            let planned_actions: Vec<_> =
+                (0..200).map(|_| planned_action(LinkState::lossy(0.3, 0.02), &mut rng)).collect();
+            planned_actions
         };
-        let first = fates(7);
-        assert_eq!(first, fates(7));
-        assert_ne!(first, fates(8));
+        let first = planned_actions(7);
+        assert_eq!(first, planned_actions(7));
+        assert_ne!(first, planned_actions(8));
         let lost = first.iter().filter(|lost| lost.is_some_and(|lost| lost > 0)).count();
         let reset = first.iter().filter(|lost| lost.is_none()).count();
         assert!((40..=80).contains(&lost) && (1..=12).contains(&reset), "{lost} lost, {reset} reset");
-        assert!(fates(7).iter().all(|lost| lost.is_none_or(|lost| lost <= MOST_LOST_IN_A_ROW)));
+        assert!(planned_actions(7).iter().all(|lost| lost.is_none_or(|lost| lost <= MOST_LOST_IN_A_ROW)));
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        assert_eq!(fate(LinkState::lossy(1.0, 0.0), &mut rng), Some(MOST_LOST_IN_A_ROW));
-        assert_eq!(fate(LinkState::OPEN, &mut rng), Some(0));
+        assert_eq!(planned_action(LinkState::lossy(1.0, 0.0), &mut rng), Some(MOST_LOST_IN_A_ROW));
+        assert_eq!(planned_action(LinkState::OPEN, &mut rng), Some(0));
     }
 
     #[test]

@@ -62,10 +62,10 @@ impl RunReport {
         for found in &self.findings {
             if let Verdict::Violated(violations) = &found.verdict {
                 let seen = found.times.iter().zip(violations);
-                let told = seen.map(|(time, violation)| {
+                let reported = seen.map(|(time, violation)| {
                     (*time, format!("{} {}: {}", found.subject, found.name, violation.what))
                 });
-                timeline.violations.extend(told);
+                timeline.violations.extend(reported);
             }
         }
         timeline.violations.sort();

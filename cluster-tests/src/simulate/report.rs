@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use coffer_testkit::simulation::{Failure, Stats};
 
 /// Number of failures that are shown with all steps; for the others, only the seed is shown.
-const TOLD_WHOLE: usize = 3;
+const REPORTED_IN_FULL: usize = 3;
 
 /// The seeds that ran, and those that failed.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl SimulationReport {
 impl fmt::Display for SimulationReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, failure) in self.failures.iter().enumerate() {
-            match number < TOLD_WHOLE {
+            match number < REPORTED_IN_FULL {
                 true => writeln!(f, "{failure}")?,
                 false => writeln!(f, "seed {}: {}", failure.seed, failure.what)?,
             }

@@ -24,7 +24,7 @@ const OPERATIONS: i64 = 120;
 const READERS: u64 = 3;
 
 /// When an impatient client retries: long compared with an answer, short compared with an election.
-const IMPATIENT: Duration = Duration::from_millis(200);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The workload.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ impl Workload for Register {
 
     /// Half of the clients are impatient: if a leader is isolated, they soon find the next one.
     fn client_options(&self, options: ClientOptions, rng: &mut ChaCha8Rng) -> ClientOptions {
-        let first_try = rng.random_bool(0.5).then_some(IMPATIENT);
+        let first_try = rng.random_bool(0.5).then_some(SHORT_TIMEOUT);
         ClientOptions { first_try, ..options }
     }
 

@@ -8,7 +8,7 @@ use coffer_cluster_tests::{Cluster, ClusterBuilder, Member, wait_for};
 use coffer_keyring::health::ProbeOutcome;
 use coffer_keyring::kms::{KeyName, KmsError, Service};
 use coffer_proto::v1::MemberState;
-use coffer_verdict::{Event, Machine, Observation, Policy, Stance, WatchedKey};
+use coffer_verdict::{AccessState, Event, Machine, Observation, Policy, WatchedKey};
 use serde_json::Value;
 
 use super::{SOON, back_up, backed_up, run};
@@ -135,7 +135,7 @@ impl Life {
         self.write().await
     }
 
-    async fn mend(&mut self) -> anyhow::Result<()> {
+    async fn end_fault(&mut self) -> anyhow::Result<()> {
         self.act("mend").await?;
         self.reach("accessible").await?;
         self.cluster.wait_serving(SOON).await?;
@@ -144,7 +144,7 @@ impl Life {
 
     async fn endure(&mut self, fault: &str, verdict: &str) -> anyhow::Result<()> {
         self.suffer(fault, verdict).await?;
-        self.mend().await
+        self.end_fault().await
     }
 
     async fn outage(&mut self) -> anyhow::Result<()> {
@@ -154,7 +154,7 @@ impl Life {
         self.reach("unreachable").await?;
         self.cluster.member(3).wait_state(MemberState::Sealed, SOON).await?;
         self.write().await?;
-        self.mend().await
+        self.end_fault().await
     }
 
     /// Members follow the key to its new version, and backups do on request; then the old one can go.
@@ -201,7 +201,7 @@ impl Life {
         self.cluster.start_all()?;
         self.reach("denied").await?;
         self.cluster.member(1).wait_state(MemberState::Sealed, SOON).await?;
-        self.mend().await
+        self.end_fault().await
     }
 }
 
@@ -225,8 +225,8 @@ fn serve_for_ten_minutes(key: &KeyName, code: &str) -> anyhow::Result<()> {
     for now in (0..=600).map(Duration::from_secs) {
         if !machine.on(now, Event::Tick).probe.is_empty() {
             let seen = Observation::new(&outcome, policy.key_store, now);
-            let stance = machine.on(now, Event::Probed { seen, jitter: 0.0 }).stance;
-            ensure!(!matches!(stance, Stance::ShutDown(_)), "{code} stops a member after {now:?}");
+            let access_state = machine.on(now, Event::Probed { seen, jitter: 0.0 }).access_state;
+            ensure!(!matches!(access_state, AccessState::ShutDown(_)), "{code} stops a member after {now:?}");
             probes += 1;
         }
     }

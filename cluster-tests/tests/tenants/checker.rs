@@ -19,8 +19,8 @@ use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::log_entry::Payload;
 use coffer_proto::internal::v1::{Command, ImageHead, LogEntry, SealedSection, SystemRecord, TenantRecord};
-use coffer_storage::sealed_fs::direct::Files;
-use coffer_storage::sealed_fs::{KeySource, SealingKey, check_header};
+use coffer_storage::encrypted_fs::direct::Files;
+use coffer_storage::encrypted_fs::{EncryptionKey, KeySource, check_header};
 use coffer_storage::{StorageOptions, SystemKind};
 use prost::Message;
 
@@ -28,12 +28,12 @@ use prost::Message;
 struct AnyVersion([u8; 32]);
 
 impl KeySource for AnyVersion {
-    fn current(&self) -> Option<Arc<SealingKey>> {
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
         None
     }
 
-    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
-        SealingKey::new(version, self.0.into()).ok().map(Arc::new)
+    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
+        EncryptionKey::new(version, self.0.into()).ok().map(Arc::new)
     }
 }
 

@@ -165,8 +165,8 @@ async fn a_call_that_can_not_wait_for_an_opening_does_not_blame_the_key() -> any
     cluster.kill_all()?;
     cluster.kms().admin().set_fault(&Region::parse(REGION)?, Some(LocalFault::Slow(2000)))?;
     cluster.start_all()?;
-    let impatient = ClientOptions { deadline: Duration::from_millis(500), ..ClientOptions::default() };
-    let shop = cluster.client_with(impatient)?.database("acme_shop");
+    let short_timeout = ClientOptions { deadline: Duration::from_millis(500), ..ClientOptions::default() };
+    let shop = cluster.client_with(short_timeout)?.database("acme_shop");
     wait_for("an answer", SOON, async || {
         let counted = shop.run_command(&doc! { "count": "c" }).await;
         assert!(!counted.as_ref().is_err_and(|error| error.code() == Some(UNAVAILABLE)), "{counted:?}");

@@ -59,7 +59,7 @@ impl IndexSpec {
         let key = &mut keys[0];
         key.clear();
         id.write_key(Collation::SIMPLE, key)?;
-        let mut key_suffices = is_told_by(id, key)?;
+        let mut key_suffices = is_determined_by(id, key)?;
         let mut has_value = false;
         key.clear();
         for field in &self.fields {
@@ -70,7 +70,7 @@ impl IndexSpec {
                 return Err(Declined);
             }
             found.or_null().write_key(Collation::SIMPLE, key)?;
-            key_suffices &= is_told_by(found, &key[start..])?;
+            key_suffices &= is_determined_by(found, &key[start..])?;
             has_value |= !found.is_missing();
             if field.is_descending() {
                 key[start..].iter_mut().for_each(|byte| *byte = !*byte);
@@ -155,7 +155,7 @@ fn is_canonical(value: RawValue<'_>, levels: usize) -> bool {
 }
 
 /// Whether a covered query would read exactly this scalar from its `key`.
-fn is_told_by(value: RawValue<'_>, key: &[u8]) -> Result<bool, Declined> {
+fn is_determined_by(value: RawValue<'_>, key: &[u8]) -> Result<bool, Declined> {
     Ok(match value {
         RawValue::Null => false,
         RawValue::Int64(_) | RawValue::Double(_) => {

@@ -67,7 +67,7 @@ async fn a_member_lives_under_a_key_in_kms() {
 
     // It unseals in the home Region, and through the replica.
     let sealed = SealedKeystore::open(&path, &cluster, member).unwrap().unwrap();
-    sealed.vouch(std::slice::from_ref(&cmk)).unwrap();
+    sealed.confirm(std::slice::from_ref(&cmk)).unwrap();
     for region in [&home, &away] {
         let keyring = sealed.unseal(&kms, region).await.unwrap();
         assert_eq!(keyring.current(KeyOwner::Database(DatabaseId(7))).unwrap().bytes(), &key);
@@ -214,7 +214,7 @@ impl World {
     fn sealed(&self) -> SealedKeystore {
         let path = self.dir.path().join("first/keystore.json");
         let sealed = SealedKeystore::open(&path, &self.cluster, MemberId(1)).unwrap().unwrap();
-        sealed.vouch(std::slice::from_ref(&self.cmk)).unwrap();
+        sealed.confirm(std::slice::from_ref(&self.cmk)).unwrap();
         sealed
     }
 

@@ -199,7 +199,9 @@ fn is_of_unknown_state(error: &KmsError) -> bool {
 /// The state is more precise than `DisabledException`, and explains `KMSInvalidStateException`.
 fn with_state(error: KmsError, state: Option<&KeyState>) -> KmsError {
     match state {
-        Some(state) if error.key_state.is_none() && error.is_told_by_state() => error.with_key_state(state),
+        Some(state) if error.key_state.is_none() && error.depends_on_key_state() => {
+            error.with_key_state(state)
+        }
         _ => error,
     }
 }

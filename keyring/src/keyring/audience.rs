@@ -23,7 +23,7 @@ struct PendingEvents {
 }
 
 impl Audience {
-    pub(super) fn tell(&self, events: Vec<AuditEvent>) {
+    pub(super) fn notify(&self, events: Vec<AuditEvent>) {
         if events.is_empty() {
             return;
         }

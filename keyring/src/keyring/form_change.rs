@@ -58,7 +58,7 @@ impl FormChange {
         let wrapped = forge.wrap_master(&secret, kms, &params.cmk, &params.region).await;
         let (wrap, requests) = wrapped.inspect_err(|error| {
             let version = keyring.body().first_version().unwrap_or_default();
-            keyring.inner.audience.tell(vec![refused(version, &params.cmk, &params.region, error)]);
+            keyring.inner.audience.notify(vec![refused(version, &params.cmk, &params.region, error)]);
         })?;
         let mut change = Self::prepare(keyring, round)?;
         let version = keyring.body().first_version()?;

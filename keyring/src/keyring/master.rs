@@ -57,7 +57,7 @@ impl Keyring {
         }
         let secret = self.forge().new_secret()?;
         let wrapped = self.forge().wrap_master(&secret, kms, cmk, region).await;
-        let (wrap, requests) = wrapped.inspect_err(|error| self.tell_refused(cmk, region, error))?;
+        let (wrap, requests) = wrapped.inspect_err(|error| self.report_refused(cmk, region, error))?;
         let keyring = self.clone();
         Ok(blocking(move || keyring.switch_master(secret, wrap, requests, round)).await?)
     }
@@ -72,7 +72,7 @@ impl Keyring {
         let old = self.wrap_info();
         let (Some(master), Some(old)) = (master, old) else { return Err(KeystoreError::NoKeys.into()) };
         let wrapped = self.forge().wrap_master(&master.key.secret, kms, &old.cmk, region).await;
-        let (wrap, requests) = wrapped.inspect_err(|error| self.tell_refused(&old.cmk, region, error))?;
+        let (wrap, requests) = wrapped.inspect_err(|error| self.report_refused(&old.cmk, region, error))?;
         let keyring = self.clone();
         blocking(move || keyring.switch_wrap(&master, wrap, &requests)).await?;
         Ok(())
@@ -187,9 +187,9 @@ impl Keyring {
     }
 
     /// Records that KMS failed to wrap the next master key, or to rewrap the current one.
-    fn tell_refused(&self, cmk: &KeyName, region: &Region, error: &UnsealError) {
+    fn report_refused(&self, cmk: &KeyName, region: &Region, error: &UnsealError) {
         let version = self.body().next_master_version().unwrap_or_default();
-        self.inner.audience.tell(vec![refused(version, cmk, region, error)]);
+        self.inner.audience.notify(vec![refused(version, cmk, region, error)]);
     }
 
     /// A master key with the MAC key derived from it.

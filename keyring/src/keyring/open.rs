@@ -60,7 +60,7 @@ impl Keyring {
         let secrets = Secrets { master: Some(Master { key, mac }), keys, audit: Some(audit) };
         events.extend(creation(&all_keys(&body)));
         let keyring = Self::first(file, body, arena, secrets)?;
-        keyring.inner.audience.tell(events);
+        keyring.inner.audience.notify(events);
         Ok(keyring)
     }
 
@@ -160,7 +160,7 @@ impl Keyring {
         events.push(AuditEvent::new(AuditAction::KeysUnwrapped { wrapped_by: key.version, count }));
         let master = Some(Master { key, mac });
         let keyring = Self::assemble(file, body, arena, Secrets { master, keys, audit });
-        keyring.inner.audience.tell(events);
+        keyring.inner.audience.notify(events);
         Ok(keyring)
     }
 

@@ -20,8 +20,8 @@ use crate::{ClusterId, FormOrder, Generation, MemberId, RaftGeneration};
 pub struct SealedKeystore {
     file: KeystoreFile,
     envelope: Envelope,
-    vouched: AtomicBool,
-    standby_vouched: AtomicBool,
+    confirmed: AtomicBool,
+    standby_confirmed: AtomicBool,
 }
 
 impl SealedKeystore {
@@ -56,12 +56,12 @@ impl SealedKeystore {
         Ok(Some(Self {
             file,
             envelope,
-            vouched: AtomicBool::new(false),
-            standby_vouched: AtomicBool::new(false),
+            confirmed: AtomicBool::new(false),
+            standby_confirmed: AtomicBool::new(false),
         }))
     }
 
-    /// The key and the context that wrap the newest master key. Unverified before [`SealedKeystore::vouch`].
+    /// The key and the context that wrap the newest master key. Unverified before [`SealedKeystore::confirm`].
     pub fn wrap_info(&self) -> WrapInfo {
         newest(&self.envelope).map(WrapInfo::of).expect("open refused a keystore without one")
     }
@@ -83,20 +83,20 @@ impl SealedKeystore {
     ///
     /// # Errors
     /// [`KeystoreError::ForeignCmk`] when it is another key.
-    pub fn vouch(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
+    pub fn confirm(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
         self.compare(self.envelope.body.masters.iter().map(|master| &master.wrap), acceptable)?;
-        self.vouched.store(true, Ordering::Release);
+        self.confirmed.store(true, Ordering::Release);
         Ok(())
     }
 
-    /// As [`SealedKeystore::vouch`], for the standby key: whoever can write the file could add a wrap of their own, and
+    /// As [`SealedKeystore::confirm`], for the standby key: whoever can write the file could add a wrap of their own, and
     /// cut the network to the CMK.
     ///
     /// # Errors
     /// [`KeystoreError::ForeignCmk`] when it is another key.
-    pub fn vouch_standby(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
+    pub fn confirm_standby(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
         self.compare(self.envelope.body.masters.iter().flat_map(|master| &master.standby), acceptable)?;
-        self.standby_vouched.store(true, Ordering::Release);
+        self.standby_confirmed.store(true, Ordering::Release);
         Ok(())
     }
 
@@ -121,8 +121,8 @@ impl SealedKeystore {
     /// # Errors
     /// [`UnsealError`] distinguishes the verdict of KMS from a corrupted keystore.
     pub async fn unseal(&self, kms: &dyn Kms, region: &Region) -> Result<Keyring, UnsealError> {
-        let vouched = if region.is_standby() { &self.standby_vouched } else { &self.vouched };
-        if !vouched.load(Ordering::Acquire) {
+        let confirmed = if region.is_standby() { &self.standby_confirmed } else { &self.confirmed };
+        if !confirmed.load(Ordering::Acquire) {
             return Err(UnsealError::NotVouched);
         }
         let body = &self.envelope.body;

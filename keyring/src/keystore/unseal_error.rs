@@ -18,7 +18,7 @@ pub enum UnsealError {
     /// KMS returned another key than the wrapped one.
     #[error("KMS did not return the key that it had encrypted: {0}")]
     NotProven(&'static str),
-    /// `vouch` was not called, or failed.
+    /// `confirm` was not called, or failed.
     #[error("the keystore's CMK was not compared with the accepted ones")]
     NotVouched,
 }

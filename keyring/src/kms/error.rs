@@ -74,7 +74,7 @@ impl KmsError {
     }
 
     /// Whether the meaning of this error depends on the key's state.
-    pub fn is_told_by_state(&self) -> bool {
+    pub fn depends_on_key_state(&self) -> bool {
         matches!(self.code.as_str(), "KMSInvalidStateException" | "DisabledException")
     }
 
@@ -90,7 +90,7 @@ impl KmsError {
     /// permissions.
     pub fn is_fact_of_key(&self) -> bool {
         self.class == KmsErrorClass::Denied
-            && (self.is_told_by_state() || self.cause() == Some(Cause::KeyDisabled))
+            && (self.depends_on_key_state() || self.cause() == Some(Cause::KeyDisabled))
     }
 
     /// Whether the key is being deleted, or waits for its material. AWS returns `DisabledException` for such keys too;
@@ -99,7 +99,7 @@ impl KmsError {
     pub(super) fn is_of_pending_key(&self) -> bool {
         match &self.key_state {
             Some(state) => state.is_revoked() && *state != KeyState::Disabled,
-            None => self.is_told_by_state() && self.message.contains("pending deletion"),
+            None => self.depends_on_key_state() && self.message.contains("pending deletion"),
         }
     }
 

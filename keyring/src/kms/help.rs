@@ -75,7 +75,7 @@ impl KmsError {
             return cause.help_code();
         }
         match self.code.as_str() {
-            _ if self.is_told_by_state() && self.is_of_pending_key() => codes::KEY_PENDING,
+            _ if self.depends_on_key_state() && self.is_of_pending_key() => codes::KEY_PENDING,
             "DisabledException" => codes::KEY_DISABLED,
             "KMSInvalidStateException" => match &self.key_state {
                 Some(KeyState::Disabled) => codes::KEY_DISABLED,

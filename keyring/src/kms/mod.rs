@@ -17,13 +17,13 @@ mod iam_arn;
 mod judge;
 pub mod local;
 mod name;
-mod patience;
 pub mod policy;
 mod private_network;
 mod region;
 mod region_trial;
 mod service;
 pub mod setup;
+mod timeout;
 mod validate;
 
 use std::time::Duration;
@@ -42,11 +42,11 @@ pub use self::iam_arn::{IamArn, IamArnError};
 pub use self::name::{
     AzureCloud, AzureKey, GoogleKey, KeyArn, KeyName, KeyNameError, KmipKey, Server, VaultKey,
 };
-pub use self::patience::PROBE_LIMIT;
-pub(crate) use self::patience::{fresh_credentials, within};
 pub use self::private_network::is_private;
 pub use self::region::{Region, RegionError};
 pub use self::service::Service;
+pub use self::timeout::PROBE_LIMIT;
+pub(crate) use self::timeout::{fresh_credentials, within};
 pub use self::validate::{parse_names, validate};
 
 /// What Encrypt answers.

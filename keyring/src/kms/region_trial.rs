@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::patience::{PROBE_LIMIT, fresh_credentials, within};
+use super::timeout::{PROBE_LIMIT, fresh_credentials, within};
 use super::{EncryptionContext, KeyDescription, KeyName, Kms, KmsError, MultiRegion, Region};
 
 /// What is tried.

@@ -34,9 +34,9 @@ async fn a_keyring_tells_of_every_key() {
     let text = fs::read_to_string(world.dir.path().join("audit/audit-00000001.jsonl")).unwrap();
     let lines: Vec<serde_json::Value> =
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let told: Vec<_> = lines.iter().map(|line| line["event"]["what"].as_str().unwrap()).collect();
+    let reported: Vec<_> = lines.iter().map(|line| line["event"]["what"].as_str().unwrap()).collect();
     assert_eq!(
-        told,
+        reported,
         [
             "master_wrapped",
             "keys_created",

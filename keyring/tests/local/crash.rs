@@ -46,7 +46,7 @@ async fn open_on(world: &World, disk: Arc<dyn Disk>) -> Option<Keyring> {
         Err(KeystoreError::EncryptionIsOn { .. }) => {
             let sealed = SealedKeystore::open_on(&world.path(), &world.cluster, world.member, disk);
             let sealed = sealed.expect("the file is whole")?;
-            sealed.vouch(std::slice::from_ref(&world.cmk)).unwrap();
+            sealed.confirm(std::slice::from_ref(&world.cmk)).unwrap();
             Some(sealed.unseal(&world.kms, &world.home).await.expect("the file is whole"))
         }
         Err(error) => panic!("the file is whole: {error}"),
@@ -288,7 +288,7 @@ async fn a_full_disk_can_be_tried_again_and_a_failed_switch_cannot() {
         let sealed =
             SealedKeystore::open_on(&world.path(), &world.cluster, world.member, Arc::new(disk.clone()));
         let sealed = sealed.unwrap().unwrap();
-        sealed.vouch(std::slice::from_ref(&world.cmk)).unwrap();
+        sealed.confirm(std::slice::from_ref(&world.cmk)).unwrap();
         let keyring = sealed.unseal(&world.kms, &world.home).await.unwrap();
         fail(&disk, operation);
         assert!(keyring.create_database(database, database.0).is_err());

@@ -13,7 +13,7 @@ async fn read(world: &World, bytes: Vec<u8>) -> Result<Keyring, String> {
     disk.write_file(&world.path(), bytes);
     let sealed = SealedKeystore::open_on(&world.path(), &world.cluster, world.member, disk);
     let sealed = sealed.map_err(|error| error.to_string())?.ok_or("missing")?;
-    sealed.vouch(std::slice::from_ref(&world.cmk)).map_err(|error| error.to_string())?;
+    sealed.confirm(std::slice::from_ref(&world.cmk)).map_err(|error| error.to_string())?;
     sealed.unseal(&world.kms, &world.home).await.map_err(|error| error.to_string())
 }
 

@@ -34,7 +34,7 @@ async fn a_keystore_of_format_1_opens() {
     let cluster = ClusterId::parse(CLUSTER).unwrap();
     let kms = LocalKms::open(&golden("kms-1")).unwrap();
     let sealed = SealedKeystore::open(&path, &cluster, MemberId(3)).unwrap().unwrap();
-    sealed.vouch(std::slice::from_ref(&cmk)).unwrap();
+    sealed.confirm(std::slice::from_ref(&cmk)).unwrap();
     let region = Region::parse("eu-west-1").unwrap();
     let keyring = sealed.unseal(&kms, &region).await.unwrap();
 
@@ -57,7 +57,7 @@ async fn a_keystore_of_format_1_opens() {
     assert!(keyring.audit_key().is_some());
     assert!(std::fs::read_to_string(&path).unwrap().starts_with("{\"format\":2,"));
     let sealed = SealedKeystore::open(&path, &cluster, MemberId(3)).unwrap().unwrap();
-    sealed.vouch(std::slice::from_ref(&cmk)).unwrap();
+    sealed.confirm(std::slice::from_ref(&cmk)).unwrap();
     assert_eq!(sealed.unseal(&kms, &region).await.unwrap().report(), keyring.report());
 }
 
@@ -83,7 +83,7 @@ async fn a_keystore_of_format_2_opens() {
     let kms = LocalKms::open(&golden("kms-2")).unwrap();
     let sealed = SealedKeystore::open(&path, &cluster, MemberId(3)).unwrap().unwrap();
     assert_eq!(sealed.settings(), Some(&b"settings"[..]));
-    sealed.vouch(std::slice::from_ref(&cmk)).unwrap();
+    sealed.confirm(std::slice::from_ref(&cmk)).unwrap();
     let keyring = sealed.unseal(&kms, &Region::parse("eu-west-1").unwrap()).await.unwrap();
 
     assert_eq!((keyring.incarnation(), keyring.generation()), (Incarnation(2), Generation(3)));

@@ -29,7 +29,7 @@ async fn a_renamed_keystore_does_not_open() {
         .replace("\"coffer:member\":\"2\"", "\"coffer:member\":\"3\"");
     std::fs::write(world.path(), forged).unwrap();
     let sealed = SealedKeystore::open(&world.path(), &world.cluster, MemberId(3)).unwrap().unwrap();
-    sealed.vouch(std::slice::from_ref(&world.cmk)).unwrap();
+    sealed.confirm(std::slice::from_ref(&world.cmk)).unwrap();
     let refused = sealed.unseal(&world.kms, &world.home).await.unwrap_err();
     assert_eq!(refused.class(), Some(KmsErrorClass::Misconfigured), "the service refuses the context");
 }
@@ -40,12 +40,12 @@ async fn a_planted_key_is_not_used() {
     world.create().await;
     let other = world.admin.create(&world.home, true).unwrap();
     let sealed = SealedKeystore::open(&world.path(), &world.cluster, world.member).unwrap().unwrap();
-    let refused = sealed.vouch(std::slice::from_ref(&other)).unwrap_err();
+    let refused = sealed.confirm(std::slice::from_ref(&other)).unwrap_err();
     assert!(matches!(refused, KeystoreError::ForeignCmk { .. }));
     let refused = sealed.unseal(&world.kms, &world.home).await.unwrap_err();
     assert!(matches!(refused, UnsealError::NotVouched));
     // A replica of the configured key counts as the same key.
-    sealed.vouch(&[world.cmk.in_region(&world.away).unwrap()]).unwrap();
+    sealed.confirm(&[world.cmk.in_region(&world.away).unwrap()]).unwrap();
     sealed.unseal(&world.kms, &world.away).await.unwrap();
 }
 

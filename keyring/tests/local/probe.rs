@@ -9,7 +9,7 @@ use coffer_keyring::doubles::{
 use coffer_keyring::health::{PROBE_LIMIT, Verdict, probe};
 use coffer_keyring::kms::{KeyState, Region};
 use coffer_keyring::{TenantId, TenantKey, WrapInfo};
-use coffer_verdict::{Event, Machine, Observation, Policy, Stance, Stop, WatchedKey};
+use coffer_verdict::{AccessState, Event, Machine, Observation, Policy, Stop, WatchedKey};
 
 use crate::world::World;
 
@@ -73,22 +73,22 @@ async fn a_revocation_is_confirmed_and_an_outage_is_not_one() {
         assert_eq!(machine.on(now, Event::Tick).probe, std::slice::from_ref(&world.home));
         let outcome = probe(&world.kms, &wrap, &world.home).await;
         let seen = Observation::new(&outcome, policy.key_store, now);
-        machine.on(now, Event::Probed { seen, jitter: 0.0 }).stance
+        machine.on(now, Event::Probed { seen, jitter: 0.0 }).access_state
     };
     world.admin.outage(&world.home).unwrap();
     for _ in 0..10 {
-        assert_eq!(round().await, Stance::Degraded);
+        assert_eq!(round().await, AccessState::Degraded);
     }
     world.admin.restore(&world.home).unwrap();
-    assert_eq!(round().await, Stance::Serve);
+    assert_eq!(round().await, AccessState::Serve);
     world.admin.disable(&world.cmk).unwrap();
-    assert_eq!(round().await, Stance::Degraded);
+    assert_eq!(round().await, AccessState::Degraded);
     world.admin.outage(&world.home).unwrap();
-    assert_eq!(round().await, Stance::Degraded);
+    assert_eq!(round().await, AccessState::Degraded);
     world.admin.restore(&world.home).unwrap();
-    assert_eq!(round().await, Stance::Degraded);
+    assert_eq!(round().await, AccessState::Degraded);
     let stop = Stop::Denied { region: world.home.clone(), code: "DisabledException".to_owned() };
-    assert_eq!(round().await, Stance::ShutDown(stop));
+    assert_eq!(round().await, AccessState::ShutDown(stop));
 }
 
 #[tokio::test]

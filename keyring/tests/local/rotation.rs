@@ -101,14 +101,14 @@ async fn a_new_cmk_needs_nothing_of_the_old_one() {
 
     let open = || SealedKeystore::open(&world.path(), &world.cluster, world.member).unwrap().unwrap();
     let old_only = open();
-    let refused = old_only.vouch(std::slice::from_ref(&world.cmk)).unwrap_err();
+    let refused = old_only.confirm(std::slice::from_ref(&world.cmk)).unwrap_err();
     assert!(matches!(&refused, KeystoreError::ForeignCmk { found, .. } if **found == new));
     // The configuration still contains the old key, and the peers report the new one.
     let named = open();
     let other = world.admin.create(&world.away, true).unwrap();
-    let refused = named.vouch(&[world.cmk.clone(), other.clone()]).unwrap_err().to_string();
+    let refused = named.confirm(&[world.cmk.clone(), other.clone()]).unwrap_err().to_string();
     assert!(refused.contains(&format!("and the peers report {other}")), "{refused}");
-    named.vouch(&[world.cmk.clone(), new]).unwrap();
+    named.confirm(&[world.cmk.clone(), new]).unwrap();
     assert_eq!(keys(&named.unseal(&world.kms, &world.away).await.unwrap()), before);
 }
 

@@ -24,11 +24,11 @@ async fn it_opens_the_keystore_alone_once_it_is_vouched_for() {
     let sealed = world.sealed();
     let place = Region::standby();
     assert!(matches!(
-        sealed.vouch_standby(std::slice::from_ref(&world.cmk)),
+        sealed.confirm_standby(std::slice::from_ref(&world.cmk)),
         Err(KeystoreError::ForeignCmk { .. })
     ));
     assert!(matches!(sealed.unseal(&world.kms, &place).await, Err(UnsealError::NotVouched)));
-    sealed.vouch_standby(&[standby]).unwrap();
+    sealed.confirm_standby(&[standby]).unwrap();
     let keyring = sealed.unseal(&world.kms, &place).await.unwrap();
     assert_eq!(keyring.peer_key().unwrap().0.public_key(), public, "it is the same master key");
 }

@@ -46,7 +46,7 @@ impl World {
 
     pub fn sealed(&self) -> SealedKeystore {
         let sealed = SealedKeystore::open(&self.path(), &self.cluster, self.member).unwrap().unwrap();
-        sealed.vouch(std::slice::from_ref(&self.cmk)).unwrap();
+        sealed.confirm(std::slice::from_ref(&self.cmk)).unwrap();
         sealed
     }
 

@@ -13,7 +13,7 @@ pub(super) const REVOKED: &str = "CK0031";
 /// The home Region was unreachable for the configured time.
 pub(super) const SILENT: &str = "CK0032";
 /// Reported by a peer.
-pub(super) const TOLD: &str = "CK0033";
+pub(super) const REPORTED: &str = "CK0033";
 /// A denial is pending.
 pub(super) const PENDING: &str = "CK0034";
 /// An operator's override is active.
@@ -35,7 +35,7 @@ pub fn outcome_help(outcome: &ProbeOutcome) -> &'static str {
 pub fn stop_help(stop: &Stop) -> &'static str {
     match stop {
         Stop::Denied { .. } => REVOKED,
-        Stop::Told { .. } => TOLD,
+        Stop::Reported { .. } => REPORTED,
         Stop::Silent { .. } => SILENT,
     }
 }

@@ -13,12 +13,13 @@
 //! - An outage alone never stops a member, unless its owner set [`Policy::max_unreachable`].
 //! - A denial in a relevant Region is *pending* until the same Region grants access again, whatever happens elsewhere.
 //!   While one is pending, the active Region does not change.
-//! - A confirmed denial is final: [`Stance::ShutDown`] never changes.
+//! - A confirmed denial is final: [`AccessState::ShutDown`] never changes.
 //! - The active Region changes only if it is unreachable, or back to the wanted one, and only to a Region that has just
 //!   granted access.
 //! - A standby key is the last fallback, and is left as soon as a Region of the customer key grants access.
 //! - At most one probe per Region runs at a time, and each is started by a [`Decision`].
 
+mod access_state;
 mod alert;
 mod help;
 mod machine;
@@ -31,12 +32,12 @@ mod rounds;
 mod schedule;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
-mod stance;
 mod tenant;
 #[cfg(test)]
 mod tests;
 mod watched;
 
+pub use self::access_state::{AccessState, Stop};
 pub use self::alert::{Alert, AlertKind};
 pub use self::help::{outcome_help, sealed_help, stop_help};
 pub use self::machine::{Decision, Event, Machine};
@@ -44,6 +45,5 @@ pub use self::observation::Observation;
 pub use self::policy::{KeyStoreRule, Policy};
 pub use self::region_state::{DeniedFact, RegionView};
 pub use self::rounds::{Rounds, Step};
-pub use self::stance::{Stance, Stop};
-pub use self::tenant::{TenantMachine, TenantStance};
+pub use self::tenant::{TenantAccessState, TenantMachine};
 pub use self::watched::{ChangeRefused, WatchedKey};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::region_state::RegionState;
 use super::schedule::due;
 use super::{
-    Alert, AlertKind, ChangeRefused, DeniedFact, Observation, Policy, RegionView, Stance, Stop, WatchedKey,
-    help,
+    AccessState, Alert, AlertKind, ChangeRefused, DeniedFact, Observation, Policy, RegionView, Stop,
+    WatchedKey, help,
 };
 use coffer_keyring::health::Verdict;
 use coffer_keyring::kms::{Cause, Region, help_codes, says_no_replica};
@@ -27,7 +27,7 @@ pub enum Event {
         jitter: f64,
     },
     /// A peer reports a denial of the same key.
-    Told {
+    Reported {
         /// The peer.
         by: u64,
         /// Where.
@@ -47,7 +47,7 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
     /// Whether to serve.
-    pub stance: Stance,
+    pub access_state: AccessState,
     /// The Region in use.
     pub active: Region,
     /// The Regions to probe now.
@@ -57,7 +57,7 @@ pub struct Decision {
     /// All current alerts.
     pub alerts: BTreeSet<Alert>,
     /// The report for the peers.
-    pub tell: Vec<DeniedFact>,
+    pub notify: Vec<DeniedFact>,
     /// The Regions whose denials must be stored for a restart.
     pub denied: BTreeSet<Region>,
 }
@@ -205,7 +205,7 @@ impl Machine {
                     state.observe(now, seen, counts, jitter);
                 }
             }
-            Event::Told { by, region, confirmed } => {
+            Event::Reported { by, region, confirmed } => {
                 if self.counts(&region)
                     && let Some(state) = self.regions.get_mut(&region)
                 {
@@ -318,8 +318,8 @@ impl Machine {
                 let code = state.definite.as_ref().map(|seen| seen.code.clone()).unwrap_or_default();
                 return Some(Stop::Denied { region: region.clone(), code });
             }
-            if let Some(by) = state.confirmed_by_told() {
-                return Some(Stop::Told { region: region.clone(), by });
+            if let Some(by) = state.confirmed_by_report() {
+                return Some(Stop::Reported { region: region.clone(), by });
             }
         }
         let limit = self.policy.max_unreachable?;
@@ -349,7 +349,7 @@ impl Machine {
         let home = self.key.home();
         for (region, state) in &mut self.regions {
             if region != home && *region != self.active && !state.pending {
-                state.told = None;
+                state.reported = None;
             }
         }
     }
@@ -411,19 +411,19 @@ impl Machine {
 
     fn decide(&mut self, now: Duration) -> Decision {
         let alerts = self.alerts();
-        let stance = match &self.stop {
-            Some(stop) => Stance::ShutDown(stop.clone()),
-            None if alerts.iter().any(|alert| alert.kind.degrades()) => Stance::Degraded,
-            None => Stance::Serve,
+        let access_state = match &self.stop {
+            Some(stop) => AccessState::ShutDown(stop.clone()),
+            None if alerts.iter().any(|alert| alert.kind.degrades()) => AccessState::Degraded,
+            None => AccessState::Serve,
         };
         let (probe, wake) = if self.stop.is_some() { (Vec::new(), None) } else { self.plan(now) };
         Decision {
-            stance,
+            access_state,
             active: self.active.clone(),
             probe,
             wake,
             alerts,
-            tell: self.regions.values().filter_map(|state| state.fact(self.policy.confirmations)).collect(),
+            notify: self.regions.values().filter_map(|state| state.fact(self.policy.confirmations)).collect(),
             denied: self.pending().cloned().collect(),
         }
     }
@@ -462,7 +462,7 @@ impl Machine {
         if let Some(stop) = &self.stop {
             let code = match stop {
                 Stop::Denied { code, .. } => code,
-                Stop::Told { .. } | Stop::Silent { .. } => "",
+                Stop::Reported { .. } | Stop::Silent { .. } => "",
             };
             add(AlertKind::Revoked, stop.region(), code, help::stop_help(stop));
         } else if self.silent_stop().is_some() {
@@ -493,7 +493,7 @@ impl Machine {
             }
             if state.pending && self.stop.is_none() {
                 let code = state.definite.as_ref().map_or("", |seen| seen.code.as_str());
-                let page = if state.denied == 0 { help::TOLD } else { help::PENDING };
+                let page = if state.denied == 0 { help::REPORTED } else { help::PENDING };
                 add(AlertKind::DenialPending, region, code, page);
             }
             let Some(seen) = &state.definite else { continue };

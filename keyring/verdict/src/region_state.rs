@@ -18,7 +18,7 @@ const SETTLING: Duration = Duration::from_secs(300);
 
 /// A denial reported by a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Told {
+pub(super) struct Reported {
     pub(super) by: u64,
     pub(super) at: Duration,
     pub(super) confirmed: bool,
@@ -47,7 +47,7 @@ pub(super) struct RegionState {
     pub(super) denied: u32,
     /// Whether a denial counted and was not cleared.
     pub(super) pending: bool,
-    pub(super) told: Option<Told>,
+    pub(super) reported: Option<Reported>,
     /// Consecutive inconclusive answers.
     pub(super) no_verdicts: u32,
     /// When the last probe started.
@@ -138,8 +138,8 @@ impl RegionState {
                 self.denied = 0;
                 self.pending = false;
                 // A probe that started before the peer's report does not contradict it.
-                self.told = self.told.take().filter(|told| told.at > seen.asked);
-                self.urgent |= self.told.is_some();
+                self.reported = self.reported.take().filter(|reported| reported.at > seen.asked);
+                self.urgent |= self.reported.is_some();
             }
             Verdict::Denied => {
                 self.denied = self.denied.saturating_add(1);
@@ -152,28 +152,28 @@ impl RegionState {
         }
         self.last = Some(seen.clone());
         self.definite = Some(seen);
-        self.take_told();
+        self.take_reported();
     }
 
     /// Records a denial reported by a peer. If the member can reach the Region, it only causes an immediate probe.
     pub(super) fn hear(&mut self, now: Duration, by: u64, confirmed: bool) {
-        let confirmed = confirmed || self.told.as_ref().is_some_and(|told| told.confirmed);
-        self.told = Some(Told { by, at: now, confirmed });
+        let confirmed = confirmed || self.reported.as_ref().is_some_and(|reported| reported.confirmed);
+        self.reported = Some(Reported { by, at: now, confirmed });
         self.urgent |= self.denied == 0;
-        self.take_told();
+        self.take_reported();
     }
 
     /// A peer's report counts when this member can't reach the Region.
-    fn take_told(&mut self) {
-        if self.told.is_some() && self.cut() {
+    fn take_reported(&mut self) {
+        if self.reported.is_some() && self.cut() {
             self.pending = true;
         }
     }
 
     /// A peer confirmed a denial, and this member can't reach the Region.
-    pub(super) fn confirmed_by_told(&self) -> Option<u64> {
-        let told = self.told.as_ref().filter(|told| told.confirmed)?;
-        self.cut().then_some(told.by)
+    pub(super) fn confirmed_by_report(&self) -> Option<u64> {
+        let reported = self.reported.as_ref().filter(|reported| reported.confirmed)?;
+        self.cut().then_some(reported.by)
     }
 
     /// The report for peers.

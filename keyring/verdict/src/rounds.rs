@@ -39,7 +39,7 @@ pub struct Rounds {
     /// Whether the home Region was unreachable then.
     home_cut: bool,
     /// Denials of the home Region reported by peers.
-    told: bool,
+    reported: bool,
     queue: VecDeque<Region>,
     asking: Option<Region>,
     next_round: Duration,
@@ -60,7 +60,7 @@ impl Rounds {
             home_denied_last: None,
             home: None,
             home_cut: false,
-            told: false,
+            reported: false,
             queue: VecDeque::new(),
             asking: None,
             next_round: Duration::ZERO,
@@ -116,7 +116,7 @@ impl Rounds {
             Verdict::Accessible => {
                 // The home Region decides at startup; denials of fallback Regions don't count.
                 self.denied.clear();
-                self.told = false;
+                self.reported = false;
                 self.home_denials = 0;
                 self.home_denied_last = None;
             }
@@ -132,7 +132,7 @@ impl Rounds {
         }
         self.home = Some(verdict);
         self.home_cut = cut;
-        self.take_told();
+        self.take_reported();
         if verdict == Verdict::Unreachable {
             self.queue = self.others();
         }
@@ -157,16 +157,16 @@ impl Rounds {
     }
 
     /// Records a denial reported by a peer.
-    pub fn told(&mut self, region: &Region) {
+    pub fn reported(&mut self, region: &Region) {
         if region == self.key.home() {
-            self.told = true;
-            self.take_told();
+            self.reported = true;
+            self.take_reported();
         }
     }
 
     /// A peer's report counts when this member can't reach the home Region.
-    fn take_told(&mut self) {
-        if self.told && self.home_cut {
+    fn take_reported(&mut self) {
+        if self.reported && self.home_cut {
             self.denied.insert(self.key.home().clone());
             self.queue.clear();
         }
@@ -177,7 +177,7 @@ impl Rounds {
         if key.home() != self.key.home() {
             self.home = None;
             self.home_cut = false;
-            self.told = false;
+            self.reported = false;
             self.home_denials = 0;
             self.home_denied_last = None;
         }
@@ -207,7 +207,7 @@ impl Rounds {
     /// The report for peers: a denial that was the home Region's last answer. One from before an outage may be
     /// obsolete, and peers in the same outage would shut down. Rounds are more frequent than a running member's probes,
     /// so a confirmed denial also lasted as long.
-    pub fn tell(&self) -> Option<DeniedFact> {
+    pub fn notify(&self) -> Option<DeniedFact> {
         let denied_now = self.home == Some(Verdict::Denied);
         let seen = self.home_denied_last.as_ref().filter(|seen| denied_now && seen.fact)?;
         let lasted = seen.asked.saturating_sub(self.home_denied_first);

@@ -9,7 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::made_up::{Answer, MULTI, away, far, home, key, secs};
-use super::{DeniedFact, Event, Machine, Observation, Policy, Rounds, Stance, Step, Stop, WatchedKey};
+use super::{AccessState, DeniedFact, Event, Machine, Observation, Policy, Rounds, Step, Stop, WatchedKey};
 use coffer_keyring::health::{PROBE_LIMIT, Verdict};
 use coffer_keyring::kms::Region;
 
@@ -37,7 +37,7 @@ struct Member {
     /// The ends of probes and attempts.
     under_way: Vec<(Duration, Observation)>,
     wake: Option<Duration>,
-    told_last: Option<(Duration, Vec<DeniedFact>)>,
+    last_reported: Option<(Duration, Vec<DeniedFact>)>,
     active: Region,
     model: Model,
 }
@@ -52,7 +52,7 @@ struct Model {
     pending: BTreeSet<Region>,
     /// The home Region denied access and has not granted it since, across restarts.
     home_denied: bool,
-    told: BTreeSet<Region>,
+    reported: BTreeSet<Region>,
 }
 
 struct World {
@@ -110,7 +110,7 @@ impl World {
     }
 
     /// One stroke of fate.
-    fn fate(&mut self) {
+    fn planned_action(&mut self) {
         let region = self.regions[self.random.random_range(0..self.regions.len())].clone();
         let member = self.random.random_range(0..3);
         let cut = if self.random.random_bool(0.5) { Answer::Out } else { Answer::Silent };
@@ -185,9 +185,9 @@ impl World {
             let Life::Sealed(rounds) = &mut self.members[at].life else { unreachable!() };
             rounds.answered(now, seen.clone());
             let denied = rounds.denied().clone();
-            let tell = rounds.tell();
+            let notify = rounds.notify();
             self.members[at].denied = denied;
-            self.tell(at, tell.into_iter().collect());
+            self.notify(at, notify.into_iter().collect());
             if seen.verdict == Verdict::Accessible {
                 let key = self.watched();
                 self.members[at].unsealed(self.policy, key, &seen);
@@ -226,7 +226,9 @@ impl World {
                 let counts = seen.region == home() || seen.region == member.active;
                 member.note(&seen.clone(), counts);
             }
-            Event::Told { region, confirmed: true, .. } => drop(member.model.told.insert(region.clone())),
+            Event::Reported { region, confirmed: true, .. } => {
+                member.model.reported.insert(region.clone());
+            }
             _ => {}
         }
         // An operator's Region is used at once; only a pending denial prevents it.
@@ -247,7 +249,7 @@ impl World {
         }
         member.denied = decision.denied.clone();
         member.wake = decision.wake;
-        if let Stance::ShutDown(stop) = &decision.stance {
+        if let AccessState::ShutDown(stop) = &decision.access_state {
             assert!(self.denials, "nothing was ever denied, and a member stopped: {stop:?}");
             member.check_stop(stop, self.policy.confirmations);
             self.stats.count("stops");
@@ -257,18 +259,19 @@ impl World {
         for region in decision.probe {
             self.ask(at, &region);
         }
-        self.tell(at, decision.tell);
+        self.notify(at, decision.notify);
     }
 
     /// Reports to the peers: changes at once, and the rest once per interval.
-    fn tell(&mut self, from: usize, facts: Vec<DeniedFact>) {
-        let last = &self.members[from].told_last;
-        let again =
-            last.as_ref().is_none_or(|(at, told)| *told != facts || self.now >= *at + self.policy.interval);
+    fn notify(&mut self, from: usize, facts: Vec<DeniedFact>) {
+        let last = &self.members[from].last_reported;
+        let again = last
+            .as_ref()
+            .is_none_or(|(at, reported)| *reported != facts || self.now >= *at + self.policy.interval);
         if facts.is_empty() || !again {
             return;
         }
-        self.members[from].told_last = Some((self.now, facts.clone()));
+        self.members[from].last_reported = Some((self.now, facts.clone()));
         for to in (0..3).filter(|to| *to != from) {
             if self.peers_cut.contains(&(from, to)) || self.peers_cut.contains(&(to, from)) {
                 continue;
@@ -277,10 +280,13 @@ impl World {
                 match &mut self.members[to].life {
                     Life::Runs(_) => {
                         let region = fact.region.clone();
-                        self.deliver(to, Event::Told { by: from as u64, region, confirmed: fact.confirmed });
+                        self.deliver(
+                            to,
+                            Event::Reported { by: from as u64, region, confirmed: fact.confirmed },
+                        );
                     }
                     Life::Sealed(rounds) => {
-                        rounds.told(&fact.region);
+                        rounds.reported(&fact.region);
                         self.members[to].denied = rounds.denied().clone();
                     }
                     Life::Stopped(_) => {}
@@ -303,7 +309,7 @@ impl Member {
             denied,
             under_way: Vec::new(),
             wake: Some(Duration::ZERO),
-            told_last: None,
+            last_reported: None,
             active,
             model: Model::default(),
         }
@@ -354,8 +360,8 @@ impl Member {
                 assert!(self.model.pending.contains(region), "{region} did not count");
                 assert!(self.model.denials[region] >= confirmations, "not confirmed");
             }
-            Stop::Told { region, .. } => {
-                assert!(self.model.told.contains(region), "nobody told");
+            Stop::Reported { region, .. } => {
+                assert!(self.model.reported.contains(region), "nobody told");
                 assert_eq!(self.model.last.get(region), Some(&Verdict::Unreachable), "it could look itself");
             }
             Stop::Silent { .. } => panic!("max_unreachable is off"),
@@ -372,7 +378,7 @@ pub(crate) fn verdicts(seed: u64) -> Result<Stats, Failure> {
     world.run(secs(1));
     assert_eq!(world.running(), 3, "all begin with access");
     while world.now < secs(6 * 3600) {
-        world.fate();
+        world.planned_action();
         world.stats.count("strokes of fate");
         let pause = Duration::from_millis(world.random.random_range(100..180_000));
         world.run(world.now + pause);

@@ -8,7 +8,7 @@ use coffer_keyring::planted;
 
 /// What a member knows of a tenant's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TenantStance {
+pub enum TenantAccessState {
     /// It was granted, and no revocation is confirmed.
     Granted,
     /// It is denied.
@@ -21,7 +21,7 @@ pub enum TenantStance {
 #[derive(Clone, Debug)]
 pub struct TenantMachine {
     policy: Policy,
-    stance: TenantStance,
+    access_state: TenantAccessState,
     /// Since the last grant.
     denials: u32,
     is_denied: bool,
@@ -34,30 +34,30 @@ impl TenantMachine {
     pub fn new(policy: Policy) -> Self {
         Self {
             policy,
-            stance: TenantStance::Unavailable,
+            access_state: TenantAccessState::Unavailable,
             denials: 0,
             is_denied: false,
             retry: policy.retry_min,
         }
     }
 
-    /// Takes the verdict of a probe, and returns the time from its start to that of the next. `is_told`: a peer had
+    /// Takes the verdict of a probe, and returns the time from its start to that of the next. `is_reported`: a peer had
     /// confirmed a denial when it began.
-    pub fn probed(&mut self, verdict: Verdict, is_told: bool) -> Duration {
+    pub fn probed(&mut self, verdict: Verdict, is_reported: bool) -> Duration {
         if verdict == Verdict::Accessible {
-            *self = Self { stance: TenantStance::Granted, ..Self::new(self.policy) };
+            *self = Self { access_state: TenantAccessState::Granted, ..Self::new(self.policy) };
             return self.policy.interval;
         }
         // Planted: an outage locks; a peer's word is ignored.
         self.is_denied = verdict == Verdict::Denied || planted!(TenantOutageLocks);
-        let is_told = is_told && !planted!(TenantPeerIgnored);
+        let is_reported = is_reported && !planted!(TenantPeerIgnored);
         self.denials = self.denials.saturating_add(self.is_denied.into());
-        let has_key = self.stance == TenantStance::Granted;
-        if is_told || self.has_confirmed() || (self.is_denied && !has_key) {
-            self.stance = TenantStance::Revoked;
+        let has_key = self.access_state == TenantAccessState::Granted;
+        if is_reported || self.has_confirmed() || (self.is_denied && !has_key) {
+            self.access_state = TenantAccessState::Revoked;
         }
-        match self.stance {
-            TenantStance::Granted if self.denials == 0 => self.policy.interval,
+        match self.access_state {
+            TenantAccessState::Granted if self.denials == 0 => self.policy.interval,
             // Peers act on a confirmation, so it takes as long without the key as with it.
             _ if (1..self.policy.confirmations).contains(&self.denials) => self.policy.spacing(),
             _ => {
@@ -72,14 +72,14 @@ impl TenantMachine {
     /// Notes that the last probe has unwrapped the key, although another of its calls failed. That suffices for a member's
     /// first use of the key. It doesn't end a denial, which the failed call might have repeated.
     pub fn unwrapped(&mut self) {
-        if self.stance == TenantStance::Unavailable {
-            self.stance = TenantStance::Granted;
+        if self.access_state == TenantAccessState::Unavailable {
+            self.access_state = TenantAccessState::Granted;
         }
     }
 
     /// What follows from the probes so far.
-    pub fn stance(&self) -> TenantStance {
-        self.stance
+    pub fn access_state(&self) -> TenantAccessState {
+        self.access_state
     }
 
     /// Whether its own probes confirm a denial that still holds. Only that is told to peers, so no rumour circles.
@@ -90,7 +90,7 @@ impl TenantMachine {
 
 #[cfg(test)]
 mod tests {
-    use TenantStance::{Granted, Revoked, Unavailable};
+    use TenantAccessState::{Granted, Revoked, Unavailable};
 
     use super::*;
 
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn only_a_confirmed_denial_takes_a_key_away() {
-        for (probes, stance, tells) in [
+        for (probes, access_state, notifies) in [
             ("auuumtuuuu", Granted, false),
             ("add", Granted, false),
             ("addadd", Granted, false),
@@ -128,16 +128,20 @@ mod tests {
             ("d", Revoked, false),
         ] {
             let (machine, _) = after(probes);
-            assert_eq!((machine.stance(), machine.has_confirmed()), (stance, tells), "{probes}");
+            assert_eq!(
+                (machine.access_state(), machine.has_confirmed()),
+                (access_state, notifies),
+                "{probes}"
+            );
         }
     }
 
     #[test]
     fn half_a_probe_opens_a_tenant_but_ends_no_revocation() {
-        for (probes, stance) in [("t", Granted), ("d", Revoked), ("adddu", Revoked), ("U", Revoked)] {
+        for (probes, access_state) in [("t", Granted), ("d", Revoked), ("adddu", Revoked), ("U", Revoked)] {
             let (mut machine, _) = after(probes);
             machine.unwrapped();
-            assert_eq!(machine.stance(), stance, "{probes}");
+            assert_eq!(machine.access_state(), access_state, "{probes}");
         }
     }
 

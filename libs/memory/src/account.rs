@@ -166,7 +166,7 @@ impl Holder {
     /// Whether it may go on waiting, as it has `since` then.
     pub(crate) fn may_wait(&self, since: Instant) -> bool {
         let now = Instant::now();
-        !self.is_over(now) && self.waits.is_some_and(|(_, patience)| now - since < patience)
+        !self.is_over(now) && self.waits.is_some_and(|(_, timeout)| now - since < timeout)
     }
 
     fn is_over(&self, now: Instant) -> bool {

@@ -121,10 +121,10 @@ impl Budget {
         self.0.process.get_or_init(|| process);
     }
 
-    /// The account of a request that waits for `patience` at a time, and ends at `deadline`.
-    pub fn account(&self, consumer: Consumer, deadline: Instant, patience: Duration) -> Account {
+    /// The account of a request that waits for `timeout` at a time, and ends at `deadline`.
+    pub fn account(&self, consumer: Consumer, deadline: Instant, timeout: Duration) -> Account {
         self.0.processors.note_request(consumer, Instant::now());
-        Account::new(self.clone(), consumer, Some((deadline, patience)))
+        Account::new(self.clone(), consumer, Some((deadline, timeout)))
     }
 
     /// An account with `bytes` that exist already. It never waits.

@@ -118,8 +118,8 @@ fn waiting_ends_with_the_deadline_the_caller_or_the_budget() {
     let budget = Budget::new(LIMIT, 4);
     let first = account(&budget);
     let _kept = take(&first, 90).unwrap();
-    for (left, patience) in [(Duration::ZERO, MINUTE), (MINUTE, Duration::ZERO)] {
-        let request = budget.account(first.consumer(), Instant::now() + left, patience);
+    for (left, timeout) in [(Duration::ZERO, MINUTE), (MINUTE, Duration::ZERO)] {
+        let request = budget.account(first.consumer(), Instant::now() + left, timeout);
         assert_eq!(take(&request, 50).unwrap_err(), Shortage::Busy);
     }
     let ends: [&dyn Fn(&Account); 2] = [&Account::abandon, &|_| budget.close()];

@@ -9,13 +9,12 @@
 //! | [`planted`] | known bugs that the chaos harness must find |
 //! | [`ports`] | ports that no other test can take |
 //! | [`search`] | finds markers and keys in bytes |
-//! | [`LogEar`] | captures log messages |
+//! | [`LogCapture`] | captures log messages |
 //! | [`simulation`] | results of deterministic simulations |
 //! | [`seeds`] | reproducible seeds of random tests |
 
 pub mod chaos;
-mod dice;
-mod log_ear;
+mod log_capture;
 pub mod planted;
 pub mod ports;
 pub mod power_loss;
@@ -24,7 +23,6 @@ pub mod seeds;
 pub mod sim;
 pub mod simulation;
 
-pub use dice::Dice;
-pub use log_ear::LogEar;
+pub use log_capture::LogCapture;
 pub use seeds::seeded;
 pub use sim::SimDisk;

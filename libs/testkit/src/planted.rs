@@ -66,7 +66,7 @@ pub enum Bug {
     /// `node/replica/src/leadership.rs`: a member that believes to be the leader answers reads without confirmation by
     /// a majority.
     StaleRead,
-    /// `node/src/boot/recall_rule.rs`: a member starts with a directory that is older than its peers remember.
+    /// `node/src/boot/rollback_check.rs`: a member starts with a directory that is older than its peers remember.
     OldDirectoryAccepted,
     /// `keyring/src/keystore/file.rs`: the directory is not synced after the keystore was replaced.
     KeystoreRenameUnsynced,

@@ -48,13 +48,13 @@ pub struct Identity {
 
 impl Identity {
     /// The caller of a command that another member has forwarded over `remote`. Only for peers that may have all data.
-    pub fn vouched(remote: Arc<Remote>, login: Option<ForwardedLogin>) -> Self {
+    pub fn confirmed(remote: Arc<Remote>, login: Option<ForwardedLogin>) -> Self {
         let login = login
             .map(|login| Login::new(UserName { name: login.name, database: login.database }, login.user_id));
         Self { remote, login }
     }
 
-    /// Its login, for [`Identity::vouched`].
+    /// Its login, for [`Identity::confirmed`].
     pub fn forwarded(&self) -> Option<ForwardedLogin> {
         let Login { name: UserName { name, database }, user_id, .. } = self.login.as_deref()?;
         Some(ForwardedLogin { name: name.clone(), database: database.clone(), user_id: user_id.clone() })

@@ -124,7 +124,7 @@ impl WriteConcern {
         };
         match unmet {
             None => Ok(reply),
-            Some(unmet) => with_error(reply, self.tell(unmet), is_retryable && unmet == Unmet::SteppedDown),
+            Some(unmet) => with_error(reply, self.notify(unmet), is_retryable && unmet == Unmet::SteppedDown),
         }
     }
 
@@ -163,7 +163,7 @@ impl WriteConcern {
         }
     }
 
-    fn tell(&self, unmet: Unmet) -> Document {
+    fn notify(&self, unmet: Unmet) -> Document {
         let (code, message) = match unmet {
             Unmet::TooFewMembers => (ErrorCode::UnsatisfiableWriteConcern, "Not enough data-bearing nodes"),
             Unmet::TimedOut => (ErrorCode::WriteConcernTimeout, "waiting for replication timed out"),
@@ -280,10 +280,10 @@ mod tests {
     fn a_reply_keeps_what_it_says() {
         let reply = Reply::new(doc! { "n": 1 }, 7).unwrap();
         let concern = WriteConcern { members: 3, limit: Some(Duration::from_millis(20)) };
-        let told = with_error(reply, concern.tell(Unmet::TimedOut), false).unwrap();
-        let told = Document::from_reader(&told.bytes[..]).unwrap();
-        let error = told.get_document("writeConcernError").unwrap();
-        assert_eq!((told.get_i32("n").unwrap(), told.get_f64("ok").unwrap()), (1, 1.0));
+        let reported = with_error(reply, concern.notify(Unmet::TimedOut), false).unwrap();
+        let reported = Document::from_reader(&reported.bytes[..]).unwrap();
+        let error = reported.get_document("writeConcernError").unwrap();
+        assert_eq!((reported.get_i32("n").unwrap(), reported.get_f64("ok").unwrap()), (1, 1.0));
         assert_eq!(error.get_i32("code").unwrap(), 64);
         let info = doc! {
             "writeConcern": { "w": 3, "wtimeout": 20, "provenance": "clientSupplied" }, "wtimeout": true,

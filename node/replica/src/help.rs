@@ -3,7 +3,7 @@
 use coffer_keyring::{FileError, KeystoreError};
 use coffer_proto::help::HelpCode;
 use coffer_storage::StorageError;
-use coffer_storage::sealed_fs::SealedFsError;
+use coffer_storage::encrypted_fs::EncryptedFsError;
 
 /// The page of a failure of the keystore; `None` where only a bug of the caller leads there.
 pub fn of_keystore(error: &KeystoreError) -> Option<HelpCode> {
@@ -46,7 +46,7 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
         StorageError::Engine { .. } | StorageError::Io { .. } | StorageError::Record { .. } => {
             HelpCode::DiskFailure
         }
-        StorageError::SealedFs(error) => of_sealed_fs(error),
+        StorageError::EncryptedFs(error) => of_encrypted_fs(error),
         StorageError::Keystore(error) => return of_keystore(error),
         StorageError::RolledBack { .. } => HelpCode::WentBack,
         StorageError::DiskFull(_) => HelpCode::DiskReserve,
@@ -63,13 +63,13 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
     })
 }
 
-fn of_sealed_fs(error: &SealedFsError) -> HelpCode {
+fn of_encrypted_fs(error: &EncryptedFsError) -> HelpCode {
     match error {
-        SealedFsError::WrongKey { .. }
-        | SealedFsError::UnknownKeyVersion { .. }
-        | SealedFsError::NoCurrentKey { .. }
-        | SealedFsError::SealedButPlain { .. } => HelpCode::KeystoreUnusable,
-        SealedFsError::UnknownFormat { .. } => HelpCode::NewerVersion,
+        EncryptedFsError::WrongKey { .. }
+        | EncryptedFsError::UnknownKeyVersion { .. }
+        | EncryptedFsError::NoCurrentKey { .. }
+        | EncryptedFsError::SealedButPlain { .. } => HelpCode::KeystoreUnusable,
+        EncryptedFsError::UnknownFormat { .. } => HelpCode::NewerVersion,
         _ => HelpCode::DiskFailure,
     }
 }

@@ -54,7 +54,7 @@ pub use gate::{Gate, GivenUp, Permit, QUEUE_REFUSED, blocking, overloaded, queue
 pub use leadership::{linearize, refuse_unless_leader, wait_applied};
 pub use leadership_watch::{LeadershipWatch, each_term};
 pub use log_clock::{LogClock, term_that_has_begun};
-pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
+pub use member::{Limits, Member, MemberIdentity, PeerRecord, Serving, has_cluster};
 pub use peer_calls::{
     MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce,
 };

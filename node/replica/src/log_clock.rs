@@ -93,18 +93,18 @@ impl LogClock {
 
     /// The time in `term`, if the base of that term is taken.
     fn known(&self, term: u64, now: Instant) -> Option<Stamp> {
-        let told = *self.term.lock();
-        told.filter(|told| told.term == term).map(|told| told.at(now))
+        let reported = *self.term.lock();
+        reported.filter(|reported| reported.term == term).map(|reported| reported.at(now))
     }
 
     /// Takes the base of a term, unless another call was quicker. `newest`: the newest time in the databases.
     fn begin(&self, term: u64, newest: Option<i64>, now: Instant) -> Stamp {
-        let mut told = self.term.lock();
-        match *told {
-            Some(told) if told.term >= term => told.at(now),
+        let mut reported = self.term.lock();
+        match *reported {
+            Some(reported) if reported.term >= term => reported.at(now),
             _ => {
                 let base_ms = newest.unwrap_or_else(|| (self.wall_ms)());
-                told.insert(TermTime { term, base_ms, since: now }).at(now)
+                reported.insert(TermTime { term, base_ms, since: now }).at(now)
             }
         }
     }

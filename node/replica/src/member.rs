@@ -221,13 +221,13 @@ impl Member {
     }
 
     /// What this member remembers of `peer`.
-    pub fn recall(&self, peer: u64) -> Recall {
+    pub fn peer_record(&self, peer: u64) -> PeerRecord {
         match self.log() {
-            Some(log) => match log.peer_memory().recall(peer) {
-                Some(stamp) => Recall::Remembered(stamp),
-                None => Recall::NeverSeen { has_cluster: has_cluster(log) },
+            Some(log) => match log.peer_memory().stamp_of(peer) {
+                Some(stamp) => PeerRecord::Remembered(stamp),
+                None => PeerRecord::NeverSeen { has_cluster: has_cluster(log) },
             },
-            None => Recall::NotOpen { reason: self.condition().reason },
+            None => PeerRecord::NotOpen { reason: self.condition().reason },
         }
     }
 
@@ -477,7 +477,7 @@ impl Serving {
 
 /// What this member remembers of another one.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Recall {
+pub enum PeerRecord {
     /// Nothing was ever heard of that member.
     NeverSeen {
         /// Whether this member belongs to an initialized replica set, which must not be initialized again.
@@ -492,13 +492,13 @@ pub enum Recall {
     },
 }
 
-impl From<Recall> for pb::RecallResponse {
-    fn from(recall: Recall) -> Self {
+impl From<PeerRecord> for pb::RecallResponse {
+    fn from(record: PeerRecord) -> Self {
         use pb::recall_response::Answer;
-        let answer = match recall {
-            Recall::NeverSeen { has_cluster } => Answer::NeverSeen(pb::NeverSeen { has_cluster }),
-            Recall::Remembered(stamp) => Answer::Remembered(stamp),
-            Recall::NotOpen { reason } => Answer::StillSealed(pb::StillSealed { reason }),
+        let answer = match record {
+            PeerRecord::NeverSeen { has_cluster } => Answer::NeverSeen(pb::NeverSeen { has_cluster }),
+            PeerRecord::Remembered(stamp) => Answer::Remembered(stamp),
+            PeerRecord::NotOpen { reason } => Answer::StillSealed(pb::StillSealed { reason }),
         };
         Self { answer: Some(answer), feature: FEATURE }
     }
@@ -526,7 +526,7 @@ mod tests {
         member.enter(MemberState::Sealed, "no key");
         let refusal = member.serving().err().unwrap();
         assert_eq!(refusal.to_string(), "this member is sealed: no key");
-        assert_eq!(member.recall(2), Recall::NotOpen { reason: "no key".to_owned() });
+        assert_eq!(member.peer_record(2), PeerRecord::NotOpen { reason: "no key".to_owned() });
         assert_eq!(member.stamp(), pb::PeerStamp { feature: FEATURE, ..pb::PeerStamp::default() });
     }
 

@@ -21,12 +21,12 @@ use tonic::Code;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
 use crate::leadership::linearize;
-use crate::member::{Member, Recall, Serving};
+use crate::member::{Member, PeerRecord, Serving};
 use crate::refusal::Refusal;
 use crate::submission::write_error;
 use crate::time::Deadline;
 use crate::transfer::{Ineligible, answered_within, answers, hand_over, has_caught_up, wait};
-use crate::transport::{RecallError, ask_recall};
+use crate::transport::{PeerRecordError, ask_peer_record};
 
 /// The timeout for a new member's answer.
 const HELLO_LIMIT: Duration = Duration::from_secs(2);
@@ -44,13 +44,13 @@ pub async fn add(
     let metrics = leading(&serving.raft, &deadline).await?;
     let membership = metrics.membership_config.membership();
     check_new(id, &address, membership)?;
-    if matches!(member.recall(id), Recall::Remembered(_)) {
+    if matches!(member.peer_record(id), PeerRecord::Remembered(_)) {
         return Err(refused(format!(
             "member {id} was removed from this replica set, and ids can't be reused: choose another id"
         )));
     }
     let limit = HELLO_LIMIT.min(deadline.left());
-    let asked = ask_recall(member, id, member.dialled(id, &address), limit).await;
+    let asked = ask_peer_record(member, id, member.dialled(id, &address), limit).await;
     let (_, feature) = asked.map_err(|error| refused(absent(id, &address, &error)))?;
     check_program(id, feature)?;
     verified.await.map_err(|why| refused(format!("member {id} would get no data: {why}")))?;
@@ -134,21 +134,21 @@ pub async fn remove(
 }
 
 /// Why a member that could not be reached at its address can't be added.
-fn absent(id: u64, address: &str, error: &RecallError) -> String {
+fn absent(id: u64, address: &str, error: &PeerRecordError) -> String {
     match error {
         // A process answered, and has handled the call.
-        RecallError::Status(status)
+        PeerRecordError::Status(status)
             if !matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled) =>
         {
             format!("the process at {address} is not member {id} of this replica set: {}", status.message())
         }
-        RecallError::Unknown => {
+        PeerRecordError::Unknown => {
             format!(
                 "this version does not support the answer of member {id} at {address}: upgrade this member \
                  first"
             )
         }
-        RecallError::Address(_) | RecallError::Status(_) | RecallError::Silent(_) => format!(
+        PeerRecordError::Address(_) | PeerRecordError::Status(_) | PeerRecordError::Silent(_) => format!(
             "member {id} does not respond at {address} ({error}): start it first, with this replica set's \
              id"
         ),
@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn a_refusal_says_who_is_missing_and_who_is_somebody_else() {
-        let status = |code| RecallError::Status(Box::new(tonic::Status::new(code, "this is member 3")));
+        let status = |code| PeerRecordError::Status(Box::new(tonic::Status::new(code, "this is member 3")));
         assert!(absent(4, "a:1", &status(Code::Unavailable)).starts_with("member 4 does not respond at a:1"));
         let other = absent(4, "a:1", &status(Code::FailedPrecondition));
         assert_eq!(other, "the process at a:1 is not member 4 of this replica set: this is member 3");
@@ -376,7 +376,7 @@ mod tests {
 
     #[test]
     fn members_are_told_with_their_votes() {
-        let told: Vec<(u64, bool)> = members(&membership()).iter().map(|m| (m.id, m.voter)).collect();
-        assert_eq!(told, [(1, true), (2, true), (5, false)]);
+        let reported: Vec<(u64, bool)> = members(&membership()).iter().map(|m| (m.id, m.voter)).collect();
+        assert_eq!(reported, [(1, true), (2, true), (5, false)]);
     }
 }

@@ -18,30 +18,35 @@ const INTERVAL: Duration = Duration::from_secs(60);
 const MAX_DATABASES: usize = 1024;
 
 /// Numbers not logged yet, by database id.
-static UNTOLD: Mutex<BTreeMap<u64, Untold>> = Mutex::new(BTreeMap::new());
+static UNREPORTED: Mutex<BTreeMap<u64, Unreported>> = Mutex::new(BTreeMap::new());
 
 /// Of one database.
 #[derive(Debug)]
-struct Untold {
+struct Unreported {
     documents: u64,
-    told: Instant,
+    reported: Instant,
 }
 
 /// Adds documents; returns the number to log now.
-fn add(untold: &mut BTreeMap<u64, Untold>, database: u64, documents: u64, now: Instant) -> Option<u64> {
-    let is_recent = |untold: &Untold| now.saturating_duration_since(untold.told) < INTERVAL;
-    if let Some(known) = untold.get_mut(&database) {
+fn add(
+    unreported: &mut BTreeMap<u64, Unreported>,
+    database: u64,
+    documents: u64,
+    now: Instant,
+) -> Option<u64> {
+    let is_recent = |unreported: &Unreported| now.saturating_duration_since(unreported.reported) < INTERVAL;
+    if let Some(known) = unreported.get_mut(&database) {
         known.documents += documents;
         if is_recent(known) {
             return None;
         }
-        known.told = now;
+        known.reported = now;
         return Some(std::mem::take(&mut known.documents));
     }
-    if untold.len() >= MAX_DATABASES {
-        untold.retain(|_, untold| is_recent(untold));
+    if unreported.len() >= MAX_DATABASES {
+        unreported.retain(|_, unreported| is_recent(unreported));
     }
-    untold.insert(database, Untold { documents: 0, told: now });
+    unreported.insert(database, Unreported { documents: 0, reported: now });
     Some(documents)
 }
 
@@ -52,9 +57,9 @@ pub fn warned(result: &CommandResult) {
         return;
     }
     counter!(VALIDATION_WARNINGS).increment(result.warned);
-    let mut untold = UNTOLD.lock();
-    let documents = add(&mut untold, result.database_id, result.warned, Instant::now());
-    drop(untold);
+    let mut unreported = UNREPORTED.lock();
+    let documents = add(&mut unreported, result.database_id, result.warned, Instant::now());
+    drop(unreported);
     if let Some(documents) = documents {
         tracing::warn!(
             documents,
@@ -71,10 +76,10 @@ mod tests {
 
     #[test]
     fn the_log_is_told_once_a_minute_of_all() {
-        let mut untold = BTreeMap::new();
+        let mut unreported = BTreeMap::new();
         let begin = Instant::now();
         let mut add = |database, documents, seconds| {
-            add(&mut untold, database, documents, begin + Duration::from_secs(seconds))
+            add(&mut unreported, database, documents, begin + Duration::from_secs(seconds))
         };
         assert_eq!(add(7, 2, 0), Some(2));
         assert_eq!(add(7, 3, 1), None);
@@ -86,12 +91,12 @@ mod tests {
 
     #[test]
     fn dropped_databases_are_forgotten() {
-        let mut untold = BTreeMap::new();
+        let mut unreported = BTreeMap::new();
         let begin = Instant::now();
         for database in 0..MAX_DATABASES as u64 {
-            add(&mut untold, database, 1, begin);
+            add(&mut unreported, database, 1, begin);
         }
-        add(&mut untold, u64::MAX, 1, begin + INTERVAL);
-        assert_eq!(untold.len(), 1);
+        add(&mut unreported, u64::MAX, 1, begin + INTERVAL);
+        assert_eq!(unreported.len(), 1);
     }
 }

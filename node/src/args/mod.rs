@@ -180,7 +180,7 @@ mod tests {
         let refused = Config::from_text(&config).unwrap_err().to_string();
         assert!(refused.contains("cofferd init-config"), "{refused}");
 
-        let no_restart = [Exit::Config, Exit::Foreign, Exit::WentBack].map(|exit| exit.code().to_string());
+        let no_restart = [Exit::Config, Exit::Foreign, Exit::RolledBack].map(|exit| exit.code().to_string());
         assert_eq!(value("RestartPreventExitStatus="), no_restart.join(" "));
     }
 

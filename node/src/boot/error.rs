@@ -115,7 +115,7 @@ pub enum BootError {
     NoKey(&'static str),
     /// What the peers remember exceeds what the directory says.
     #[error("{0}")]
-    WentBack(#[from] crate::boot::WentBack),
+    RolledBack(#[from] crate::boot::RolledBack),
     /// The log or a database cannot be opened.
     #[error("{0}")]
     Storage(#[from] StorageError),
@@ -142,10 +142,10 @@ impl BootError {
             | Self::KeystoreGone { .. } => Exit::Foreign,
             Self::Keystore(error) => keystore_exit(error),
             Self::Provider(_) | Self::NoKey(_) | Self::Tls(_) => Exit::Config,
-            Self::WentBack(_) | Self::LogGone { .. } => Exit::WentBack,
+            Self::RolledBack(_) | Self::LogGone { .. } => Exit::RolledBack,
             Self::Storage(StorageError::Keystore(error)) => keystore_exit(error),
             // Parts that are older than others: the same remedy as for a directory that peers remember newer.
-            Self::Storage(StorageError::RolledBack { .. }) => Exit::WentBack,
+            Self::Storage(StorageError::RolledBack { .. }) => Exit::RolledBack,
             Self::Storage(_) | Self::Raft(_) => Exit::Storage,
             Self::Internal(_) => Exit::Internal,
         }
@@ -168,7 +168,7 @@ impl BootError {
             | Self::NotEmpty { .. }
             | Self::Provider(_)
             | Self::NoKey(_)
-            | Self::WentBack(_)
+            | Self::RolledBack(_)
             | Self::LogGone { .. }
             | Self::Raft(_)
             | Self::Internal(_) => self.exit().help_code(),

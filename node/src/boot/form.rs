@@ -21,7 +21,7 @@ use coffer_storage::{StorageError, StorageOptions, rebuild_form};
 use coffer_verdict::Policy;
 use tokio::time::{Instant, sleep};
 
-use super::vouch::Vouch;
+use super::confirm::KeyConfirmation;
 use super::{BootError, blocking};
 
 /// How often a change is prepared, where databases came and went with the recovery: the second time they do not.
@@ -131,7 +131,7 @@ async fn seal(
     let mut pause = policy.retry_min;
     loop {
         let (cmk, regions) = key(rotator)?;
-        let reason = match vouched(rotator, policy, &cmk).await {
+        let reason = match confirmed(rotator, policy, &cmk).await {
             false => format!(
                 "the data must be encrypted under {cmk}, which is not the configured key, and too few \
                  members confirm it as the replica set's; retrying [{}]",
@@ -154,13 +154,14 @@ fn key(rotator: &Rotator) -> Result<(KeyName, Vec<Region>), BootError> {
     Ok((cmk, key.regions()))
 }
 
-async fn vouched(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bool {
+async fn confirmed(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bool {
     let key = &rotator.keys.access;
     if key.config().cmk().into_iter().chain(key.trusted()).any(|own| own.is_same_key(cmk)) {
         return true;
     }
-    let vouch = Vouch { keys: &rotator.keys, pause_min: policy.retry_min, pause_max: policy.retry_max };
-    vouch.named_by_peers().await.iter().any(|named| named.is_same_key(cmk))
+    let confirm =
+        KeyConfirmation { keys: &rotator.keys, pause_min: policy.retry_min, pause_max: policy.retry_max };
+    confirm.named_by_peers().await.iter().any(|named| named.is_same_key(cmk))
 }
 
 /// Tries each Region, home Region first; the next one only if the previous one is unreachable. The inner error is a

@@ -23,6 +23,7 @@
 //! - While keys are in memory, the customer key is monitored: a revocation stops a starting member like a serving one.
 //! - Before step 11 no data is readable; before step 16 this member neither votes nor acknowledges entries.
 
+mod confirm;
 mod data_dir;
 mod election_clock;
 mod error;
@@ -32,11 +33,10 @@ mod origin;
 mod peers;
 mod ports;
 mod raft;
-mod recall_rule;
+mod rollback_check;
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) mod recall_simulation;
+pub(crate) mod rollback_simulation;
 mod unseal;
-mod vouch;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ pub use error::BootError;
 pub(crate) use identity_file::IdentityFile;
 pub(crate) use origin::Origin;
 pub(crate) use ports::Ports;
-pub use recall_rule::WentBack;
+pub use rollback_check::RolledBack;
 
 /// A member that runs.
 pub(crate) struct Running {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::PeerStamp;
-use coffer_replica::transport::ask_recall;
+use coffer_replica::transport::ask_peer_record;
 use coffer_replica::{Member, MemberState};
 use coffer_storage::raft::wire;
 use coffer_storage::{FEATURE, LogStore};
@@ -16,7 +16,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep_until};
 
 use super::BootError;
-use super::recall_rule::{RecallRule, RecallVerdict, StartSet};
+use super::rollback_check::{RollbackCheck, RollbackVerdict, StartSet};
 use crate::config::ClusterSection;
 
 /// The minimum interval between rounds, to avoid a busy loop if peers refuse connections.
@@ -28,7 +28,7 @@ pub(crate) struct Peers {
     addresses: BTreeMap<u64, String>,
     limit: Duration,
     log: LogStore,
-    rule: RecallRule,
+    rule: RollbackCheck,
     next_round: Option<Instant>,
 }
 
@@ -53,13 +53,13 @@ impl Peers {
             flushed: log.last_log_id().as_ref().map(wire::log_id_to_pb),
             feature: FEATURE,
         };
-        let rule = RecallRule::new(own, addresses.keys().copied().collect());
+        let rule = RollbackCheck::new(own, addresses.keys().copied().collect());
         Self { member, addresses, limit, log: log.clone(), rule, next_round: None }
     }
 
     /// Asks until the answers make a majority with this member.
     pub(crate) async fn ask_majority(&mut self) -> Result<(), BootError> {
-        while let RecallVerdict::Ask(silent) = self.rule.verdict() {
+        while let RollbackVerdict::Ask(silent) = self.rule.verdict() {
             self.round(
                 &silent,
                 "waiting for a majority, including this member, to report what it remembers of it",
@@ -101,7 +101,7 @@ impl Peers {
         let asked = silent.iter().map(|peer| {
             let address = self.addresses.get(peer).map_or("", String::as_str);
             let address = self.member.dialled(*peer, address);
-            async move { (*peer, ask_recall(member, *peer, address, limit).await) }
+            async move { (*peer, ask_peer_record(member, *peer, address, limit).await) }
         });
         for (peer, answer) in join_all(asked).await {
             match answer {

@@ -16,7 +16,7 @@ use coffer_keyring::health::{ProbeOutcome, Verdict, probe};
 use coffer_keyring::kms::{KmsError, Region, help_codes};
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore, UnsealError, WrapInfo};
 use coffer_keys::Keys;
-use coffer_keys::cmk::{KeyEvent, Teller, Unsealing, show_alerts, show_sealed, verdict_name};
+use coffer_keys::cmk::{KeyEvent, Notifier, Unsealing, show_alerts, show_sealed, verdict_name};
 use coffer_proto::internal::v1::SettingsRecord;
 use coffer_replica::MemberState;
 use coffer_verdict::{KeyStoreRule, Observation, Policy, Rounds, Step, WatchedKey, sealed_help};
@@ -24,7 +24,7 @@ use prost::Message;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::BootError;
-use super::vouch::Vouch;
+use super::confirm::KeyConfirmation;
 
 /// How long unwrapping may take beyond what the provider allows for one call: it is one call, and some work on keys.
 const UNWRAP_LIMIT: Duration = Duration::from_secs(10);
@@ -66,7 +66,7 @@ impl Unseal {
         }
         self.keys.enter(MemberState::Sealed, "requesting the customer key");
         if let Some(sealed) = &sealed {
-            self.vouch().until_vouched(sealed).await;
+            self.confirm().until_confirmed(sealed).await;
         }
         let watched = key.watched().ok_or(BootError::NoKey("no key is configured"))?;
         let choice = key.choice().map(|choice| choice.region);
@@ -83,7 +83,7 @@ impl Unseal {
         let key = &self.keys.access;
         let origin = Instant::now();
         let mut changes = key.changes();
-        let mut teller = Teller::new(self.keys.clone(), self.policy.interval);
+        let mut notifier = Notifier::new(self.keys.clone(), self.policy.interval);
         loop {
             match rounds.step(origin.elapsed()) {
                 Step::Ask(region) => {
@@ -102,7 +102,7 @@ impl Unseal {
                         Ok(_) => continue,
                         Err(reason) => {
                             self.report(&rounds, &region, &reason);
-                            teller.tell(rounds.key(), rounds.tell().as_slice());
+                            notifier.notify(rounds.key(), rounds.notify().as_slice());
                             continue;
                         }
                     };
@@ -112,8 +112,8 @@ impl Unseal {
                 }
                 Step::Wait(until) => tokio::select! {
                     () = sleep_until(origin + until) => {}
-                    told = key.inbox().next() => {
-                        rounds.told(&told.region);
+                    reported = key.inbox().next() => {
+                        rounds.reported(&reported.region);
                         key.remember_denials(&rounds.key().cmk, rounds.denied());
                     }
                     // The sender lives as long as the key that is held here.
@@ -128,8 +128,12 @@ impl Unseal {
         }
     }
 
-    fn vouch(&self) -> Vouch<'_> {
-        Vouch { keys: &self.keys, pause_min: self.policy.retry_min, pause_max: self.policy.retry_max }
+    fn confirm(&self) -> KeyConfirmation<'_> {
+        KeyConfirmation {
+            keys: &self.keys,
+            pause_min: self.policy.retry_min,
+            pause_max: self.policy.retry_max,
+        }
     }
 
     fn ids(&self) -> (ClusterId, MemberId) {
@@ -147,7 +151,7 @@ impl Unseal {
         asked: Duration,
     ) -> Result<Attempt, BootError> {
         if let Some(sealed) = sealed.filter(|_| region.is_standby())
-            && let Err(reason) = self.vouch().standby(sealed).await
+            && let Err(reason) = self.confirm().standby(sealed).await
         {
             let seen = Observation {
                 code: "NotVouched".to_owned(),

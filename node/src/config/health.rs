@@ -105,7 +105,7 @@ impl HealthSection {
 mod tests {
     use coffer_keyring::health::{PROBE_LIMIT, Verdict};
     use coffer_keyring::kms::KeyName;
-    use coffer_verdict::{Event, Machine, Observation, Stance, WatchedKey};
+    use coffer_verdict::{AccessState, Event, Machine, Observation, WatchedKey};
 
     use crate::config::StopSection;
 
@@ -130,7 +130,7 @@ mod tests {
             let seen = Observation::bare(&home, Verdict::Denied, now);
             now += lasts;
             let decision = machine.on(now, Event::Probed { seen, jitter: 0.0 });
-            if matches!(decision.stance, Stance::ShutDown(_)) {
+            if matches!(decision.access_state, AccessState::ShutDown(_)) {
                 return now;
             }
         }

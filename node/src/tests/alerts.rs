@@ -120,8 +120,8 @@ async fn a_log_is_verified_against_what_the_replica_set_remembers() {
     let leader = set.leader().await;
     let shorter = MemberKeysRecord { audit_lines: 2, audit_head: vec![1; 32].into(), ..report(follower) };
     audit::keep_heads(&leader.serving(), &leader.keys.alerts, &[shorter]).await.unwrap();
-    let told = leader.keys.alerts.open();
-    assert!(told.iter().any(|alert| alert.member_id == 0 && alert.kind == "audit"), "{told:?}");
+    let reported = leader.keys.alerts.open();
+    assert!(reported.iter().any(|alert| alert.member_id == 0 && alert.kind == "audit"), "{reported:?}");
     audit.close(Duration::from_secs(30)).await;
     set.stop().await;
 }

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{PATIENCE, ReplicaSet, batches, document, find, insert, limits, token};
+use super::{ReplicaSet, TIMEOUT, batches, document, find, insert, limits, token};
 
 /// Calls cancelled at the same time, as when clients time out while the member is busy.
 const AT_ONCE: u32 = 120;
@@ -63,8 +63,8 @@ async fn a_write_that_is_given_up_and_sent_again_takes_effect_once() {
         let found = documents.clone().find(find(&request.collection)).await.unwrap().into_inner();
         let found = batches(found).await.unwrap();
         let ids = found.iter().flat_map(|batch| &batch.documents).map(|row| id_of(&document(row)));
-        let told = again.ids.iter().map(|id| id_of(&document(id)));
-        assert_eq!(ids.collect::<BTreeSet<_>>(), told.collect::<BTreeSet<_>>());
+        let reported = again.ids.iter().map(|id| id_of(&document(id)));
+        assert_eq!(ids.collect::<BTreeSet<_>>(), reported.collect::<BTreeSet<_>>());
     }
     set.stop().await;
 }
@@ -117,6 +117,6 @@ async fn calls_that_end_before_they_are_taken_up_do_not_close_their_connection()
             }
         }
     };
-    timeout(PATIENCE, answered).await.unwrap();
+    timeout(TIMEOUT, answered).await.unwrap();
     set.stop().await;
 }

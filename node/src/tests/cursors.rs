@@ -74,9 +74,9 @@ async fn answers_that_nobody_reads_give_way_and_end_with_their_clients() {
         }
     })
     .await;
-    let told = batches(held).await.unwrap_err();
-    assert_eq!((told.code(), reason(&told).0.as_str()), (Code::NotFound, reasons::REFUSED));
-    assert!(told.message().contains("max_open_cursors"), "{told}");
+    let reported = batches(held).await.unwrap_err();
+    assert_eq!((reported.code(), reason(&reported).0.as_str()), (Code::NotFound, reasons::REFUSED));
+    assert!(reported.message().contains("max_open_cursors"), "{reported}");
 
     // A deadline of the client's ends an answer that is not read, with an error.
     let stream = loop {

@@ -25,7 +25,7 @@ use coffer_storage::SystemKind;
 use prost::Message;
 use tonic::Code;
 
-use super::{PATIENCE, ReplicaSet, TestMember, insert, reason, until};
+use super::{ReplicaSet, TIMEOUT, TestMember, insert, reason, until};
 
 /// Three members that work on their keys, and have settings.
 async fn start() -> ReplicaSet {
@@ -326,7 +326,7 @@ async fn what_a_rotation_left_undone_is_done_without_a_restart() {
     // Any record wakes the members.
     let raft = set.leader().await.raft();
     let report = MemberKeysRecord { member_id: 9, ..MemberKeysRecord::default() }.encode_to_vec();
-    put(&raft, SystemKind::MemberKeys as u32, "9", Expect::Anything, report, PATIENCE).await.unwrap();
+    put(&raft, SystemKind::MemberKeys as u32, "9", Expect::Anything, report, TIMEOUT).await.unwrap();
     until("the log has a new key", || async { log_key().version > before.version }).await;
     until("the key that wraps now is watched", || async { key.wrap() == keyring.wrap_info() }).await;
     set.stop().await;

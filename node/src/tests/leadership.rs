@@ -130,7 +130,7 @@ async fn leadership_does_not_go_to_a_member_that_was_denied_the_key() {
     let serving = leader.member.serving().unwrap();
     let kind = SystemKind::MemberKeys as u32;
     let bytes = report.encode_to_vec();
-    put(&serving.raft, kind, &denied.to_string(), Expect::Anything, bytes, crate::tests::PATIENCE)
+    put(&serving.raft, kind, &denied.to_string(), Expect::Anything, bytes, crate::tests::TIMEOUT)
         .await
         .unwrap();
     let unfit = Ineligible::known(&serving.engine, &serving.log);

@@ -39,11 +39,11 @@ use tonic_types::StatusExt;
 pub use replica_set::{ReplicaSet, TestMember, backups_of, context, limits};
 
 /// The longest that anything here may take on a machine that does something else too.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until `condition` holds.
 async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !condition().await {
         assert!(Instant::now() < deadline, "waited in vain: {what}");
         sleep(Duration::from_millis(10)).await;

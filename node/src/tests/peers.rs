@@ -9,7 +9,7 @@ use coffer_keys::rotation::Rotator;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::internal::v1::recall_response::Answer;
-use coffer_replica::transport::{Route, ask_recall};
+use coffer_replica::transport::{Route, ask_peer_record};
 use coffer_replica::{Member, MemberIdentity};
 use coffer_storage::FEATURE;
 use coffer_storage::Features;
@@ -120,11 +120,15 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     let leader = set.leader().await;
     let follower = set.follower().await;
     until("the follower has heard what the leader flushed", || async {
-        let answer =
-            ask_recall(&leader.member, follower.id, &follower.address, std::time::Duration::from_secs(5))
-                .await
-                .unwrap()
-                .0;
+        let answer = ask_peer_record(
+            &leader.member,
+            follower.id,
+            &follower.address,
+            std::time::Duration::from_secs(5),
+        )
+        .await
+        .unwrap()
+        .0;
         matches!(answer, Answer::Remembered(stamp) if stamp.incarnation == 1 && stamp.flushed.is_some())
     })
     .await;
@@ -134,7 +138,7 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     .await;
     let stranger = Member::new(identity(&set.cluster, 77), limits());
     let limit = std::time::Duration::from_secs(5);
-    let stranger = ask_recall(&stranger, follower.id, &follower.address, limit);
+    let stranger = ask_peer_record(&stranger, follower.id, &follower.address, limit);
     assert!(matches!(stranger.await.unwrap(), (Answer::NeverSeen(_), FEATURE)));
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -145,7 +149,7 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     let server =
         server::spawn(commands.clone(), Rotator::new(keys), super::backups_of(commands), listener.into(), 10)
             .unwrap();
-    let answer = ask_recall(&leader.member, 8, &address, std::time::Duration::from_secs(5)).await;
+    let answer = ask_peer_record(&leader.member, 8, &address, std::time::Duration::from_secs(5)).await;
     assert!(matches!(answer.unwrap(), (Answer::StillSealed(_), FEATURE)));
     let vote = pb::VoteRequest {
         vote: Some(pb::RecordVote { term: 1, member_id: 1, committed: false }),

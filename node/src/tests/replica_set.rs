@@ -223,7 +223,7 @@ impl ReplicaSet {
     /// Starts a member again that was stopped, at the same address.
     pub async fn restart_process(&mut self, id: u64, address: &str) -> &TestMember {
         let sealed = SealedKeystore::open(&self.keystore(id), &self.cluster, MemberId(id)).unwrap().unwrap();
-        sealed.vouch(std::slice::from_ref(&self.cmk)).unwrap();
+        sealed.confirm(std::slice::from_ref(&self.cmk)).unwrap();
         let keyring = sealed.unseal(&self.kms(), self.cmk.region()).await.unwrap();
         self.start_process(id, address, keyring).await
     }
@@ -298,7 +298,7 @@ impl ReplicaSet {
     pub async fn applied_everywhere(&self, index: u64) {
         for member in &self.members {
             let mut applied = member.serving().engine.databases().applied_index();
-            tokio::time::timeout(crate::tests::PATIENCE, applied.wait_for(|applied| *applied >= index))
+            tokio::time::timeout(crate::tests::TIMEOUT, applied.wait_for(|applied| *applied >= index))
                 .await
                 .unwrap_or_else(|_| panic!("member {} has not applied {index}", member.id))
                 .unwrap();

@@ -194,7 +194,7 @@ async fn a_write_that_can_be_retried_does_not_go_on_in_another_database() {
             drop_and_make_anew(&mut documents).await;
             write.in_database_or_new("shop", create("second")).await
         };
-        match write::begin(&context, Deadline::after(crate::tests::PATIENCE), token, 0, write).await {
+        match write::begin(&context, Deadline::after(crate::tests::TIMEOUT), token, 0, write).await {
             Ok(_) => assert!(continues),
             Err(ServiceError::DatabaseDropped) => assert!(!continues),
             Err(other) => panic!("{other}"),
@@ -250,8 +250,8 @@ async fn the_time_of_an_id_is_that_of_the_first_try() {
     for id in ids {
         let time = id.timestamp().timestamp_millis() / 1000;
         assert!((before..=after).contains(&time), "{time} is not in {before}..={after}");
-        let told = first.iter().any(|answer| format!("{answer:?}").contains(&id.to_hex()));
-        assert!(told, "{id} is not in {first:?}");
+        let reported = first.iter().any(|answer| format!("{answer:?}").contains(&id.to_hex()));
+        assert!(reported, "{id} is not in {first:?}");
     }
     set.stop().await;
 }
@@ -272,8 +272,8 @@ async fn so_is_that_of_inserted_documents() {
     let before = second();
     let first = leader.documents().insert(added.clone()).await.unwrap().into_inner();
     let after = second();
-    let told = |place: usize| document(&first.ids[place]).get("_id").cloned().unwrap();
-    for id in [told(0), told(2)] {
+    let reported = |place: usize| document(&first.ids[place]).get("_id").cloned().unwrap();
+    for id in [reported(0), reported(2)] {
         let time = id.as_object_id().unwrap().timestamp().timestamp_millis() / 1000;
         assert!((before..=after).contains(&time), "{time} is not in {before}..={after}");
     }
@@ -286,7 +286,7 @@ async fn so_is_that_of_inserted_documents() {
         crate::tests::batches(documents.find(find("rows")).await.unwrap().into_inner()).await.unwrap();
     let stored: Vec<_> =
         found[0].documents.iter().map(|row| document(row).get("_id").cloned().unwrap()).collect();
-    assert_eq!(stored, [told(0), told(1), told(2)]);
+    assert_eq!(stored, [reported(0), reported(1), reported(2)]);
     set.stop().await;
 }
 

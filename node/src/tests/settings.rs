@@ -220,7 +220,7 @@ async fn settings_that_another_replaced_during_the_tries_are_not_replaced_again(
         let bytes = serving.engine.system().record(SystemKind::Settings, "").unwrap().unwrap().value;
         loop {
             let kind = SystemKind::Settings.number();
-            put(&serving.raft, kind, "", Expect::Anything, bytes.to_vec(), crate::tests::PATIENCE)
+            put(&serving.raft, kind, "", Expect::Anything, bytes.to_vec(), crate::tests::TIMEOUT)
                 .await
                 .unwrap();
         }

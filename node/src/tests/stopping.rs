@@ -12,7 +12,7 @@ use crate::announce::tell_stopping;
 const LIMIT: Duration = Duration::from_secs(3600);
 
 /// One attempt gives up soon, which a busy machine can miss.
-async fn tell_until_heard(stopping: &TestMember, leader: &TestMember) {
+async fn notify_until_heard(stopping: &TestMember, leader: &TestMember) {
     until("the leader knows who stops", || async {
         tell_stopping(&stopping.member, &stopping.serving().log).await;
         leader.serving().log.peer_memory().is_stopping(stopping.id)
@@ -27,13 +27,13 @@ async fn nobody_hands_over_to_a_member_that_stops() {
     let serving = leader.serving();
     let unfit = Ineligible::known(&serving.engine, &serving.log);
     let followers: Vec<_> = set.members.iter().filter(|member| member.id != leader.id).collect();
-    tell_until_heard(followers[0], leader).await;
+    notify_until_heard(followers[0], leader).await;
     let named = TransferLeaderRequest { to: followers[0].id };
     let refused = leader.admin().transfer_leader(named).await.unwrap_err();
     assert!(refused.message().contains("is stopping and can't become the leader"), "{refused:?}");
 
     // Both: there is no other member to wait for.
-    tell_until_heard(followers[1], leader).await;
+    notify_until_heard(followers[1], leader).await;
     let alone = hand_over(&serving.raft, None, &unfit, LIMIT).await;
     assert_eq!(alone, Err(HandOverError::AllStopping));
     drop(serving);
@@ -71,7 +71,7 @@ async fn a_successor_that_is_asked_to_stop_is_replaced() {
     let unfit = Ineligible::known(&serving.engine, &serving.log);
     // It refuses, and the leader hears why only afterwards.
     followers[0].member.begin_stopping();
-    let late = tell_until_heard(followers[0], leader);
+    let late = notify_until_heard(followers[0], leader);
     // The transfer is polled first, and chooses before the news is sent.
     let (taken, ()) = tokio::join!(biased; hand_over(&serving.raft, None, &unfit, LIMIT), late);
     assert_eq!(taken, Ok(followers[1].id));

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 
 use super::commands::code;
-use super::{PATIENCE, ReplicaSet, TestMember, bson, document, insert, limits, reason, until};
+use super::{ReplicaSet, TIMEOUT, TestMember, bson, document, insert, limits, reason, until};
 
 type Responses = Streaming<WatchResponse>;
 
@@ -36,7 +36,7 @@ async fn events(responses: &mut Responses, count: usize) -> Vec<Document> {
             events.extend(responses.message().await.unwrap().unwrap().events.iter().map(document));
         }
     };
-    timeout(PATIENCE, read).await.unwrap();
+    timeout(TIMEOUT, read).await.unwrap();
     events
 }
 
@@ -53,7 +53,7 @@ async fn end(responses: &mut Responses) -> Result<Option<WatchResponse>, Status>
         }
         Ok(last)
     };
-    timeout(PATIENCE, read).await.unwrap()
+    timeout(TIMEOUT, read).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,7 +94,7 @@ async fn the_token_advances_without_events_and_the_last_response_is_marked() {
     let opened = responses.message().await.unwrap().unwrap();
     write(leader, 0..1).await;
     let advanced = async { while responses.message().await.unwrap().unwrap() == opened {} };
-    timeout(PATIENCE, advanced).await.unwrap();
+    timeout(TIMEOUT, advanced).await.unwrap();
 
     let request = DropCollectionRequest {
         database: "shop".to_owned(),

@@ -27,7 +27,7 @@ const MAX_EXPORTS: usize = 4;
 const MAX_PIECE_BYTES: usize = 1 << 20;
 
 /// How long reading one piece may take, and how long the client may take to accept one.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often an export checks that its tenant is not locked.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -168,7 +168,7 @@ impl Reader {
             while !rest.is_empty() {
                 let bytes = rest.split_to(rest.len().min(MAX_PIECE_BYTES));
                 let piece = message!(ExportPiece { bytes, documents: archive.documents(), log_index });
-                timeout(PATIENCE, pieces.send(piece))
+                timeout(TIMEOUT, pieces.send(piece))
                     .await
                     .ok()
                     .and_then(Result::ok)
@@ -184,7 +184,7 @@ impl Reader {
     ) -> Result<T, ServiceError> {
         let consumer =
             self.names.first().map_or(Consumer::MEMBER, |name| consumer(&self.context, None, name));
-        let deadline = Deadline::after(PATIENCE);
+        let deadline = Deadline::after(TIMEOUT);
         let place = self.context.reads.enter_for(consumer, 0, &deadline).await?;
         let work = blocking("the next documents were read", place, &deadline, work);
         self.context.member.requests().run(consumer, Weight::Light, 0, &deadline, work).await

@@ -12,7 +12,7 @@ use coffer_keyring::kms::{KeyName, Region};
 use coffer_testkit::ports::reserve_address;
 
 /// Long enough for a busy machine; a test that works never waits for it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The only member of a replica set, in its own directory, with a local key.
 pub struct Member {
@@ -33,7 +33,7 @@ pub struct Running {
 
 /// Waits until `condition` holds.
 pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "waited in vain for: {what}");
         #[expect(clippy::disallowed_methods, reason = "a poll loop with a deadline")]

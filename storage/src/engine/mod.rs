@@ -43,8 +43,8 @@ pub(crate) use apply::{Committed, databases_of};
 pub use copies::{Copies, CopyProgress};
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub use databases::{
-    COPY_DIR, DatabaseMap, DatabaseSlot, Databases, ExportName, LatePin, OPENING_LIMIT, QuotaWaiver,
-    REPAIR_MARKER, ReadSnapshot, TenantQueue, database_dir, note_of,
+    COPY_DIR, DatabaseMap, DatabaseSlot, Databases, LatePin, OPENING_LIMIT, QuotaWaiver, REPAIR_MARKER,
+    ReadSnapshot, SourceSnapshotName, TenantQueue, database_dir, note_of,
 };
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};

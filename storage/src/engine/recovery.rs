@@ -15,7 +15,7 @@ use openraft::EntryPayload;
 
 use super::{
     apply::{Applier, Committed, databases_of},
-    databases::{COPY_DIR, Databases, EXPORTS_DIR, FEW, database_dir, for_all},
+    databases::{COPY_DIR, Databases, FEW, SOURCE_SNAPSHOTS_DIR, database_dir, for_all},
 };
 use crate::{
     engine::{
@@ -81,7 +81,7 @@ impl Recovery<'_> {
             self.databases.keyring().databases().into_iter().chain([ADMIN]).map(database_dir).collect();
         let dir = self.databases.options().generation_dir(generation);
         for name in list(disk, &dir)? {
-            if !live.contains(&name) && name != EXPORTS_DIR {
+            if !live.contains(&name) && name != SOURCE_SNAPSHOTS_DIR {
                 remove_tree(disk, &dir.join(name))?;
             }
         }

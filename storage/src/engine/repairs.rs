@@ -7,9 +7,9 @@ use coffer_keyring::{DatabaseId, TenantId};
 
 use super::databases::{DatabaseSlot, Databases};
 use crate::{
+    encrypted_fs::{EncryptedFsError, verify_checksums},
     error::StorageError,
     instance::{DamageReport, RepairStage, opener::list},
-    sealed_fs::{SealedFsError, verify_checksums},
 };
 
 /// The damaged databases of this member.
@@ -43,7 +43,11 @@ impl Repairs {
     pub fn damaged(&self) -> Vec<DamagedDatabase> {
         let of_slot = |slot: &Arc<DatabaseSlot>| {
             let lock = slot.lock()?;
-            Some(DamagedDatabase { id: slot.id(), tenant: lock.custody.id(), report: lock.damage.report()? })
+            Some(DamagedDatabase {
+                id: slot.id(),
+                tenant: lock.key_state.id(),
+                report: lock.damage.report()?,
+            })
         };
         self.databases.slots().iter().filter_map(of_slot).collect()
     }
@@ -81,7 +85,7 @@ impl Repairs {
             return false;
         }
         lock.lock();
-        lock.custody.want();
+        lock.key_state.want();
         lock.damage.clear();
         true
     }
@@ -114,7 +118,7 @@ impl Repairs {
         match verify_checksums(&**self.databases.opener().disk(), &file.path) {
             Ok(bytes) => return bytes,
             // A compaction has replaced it.
-            Err(SealedFsError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
+            Err(EncryptedFsError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
             Err(error) => {
                 let error = StorageError::from(error);
                 if !file.slot.absorbs(&error) {

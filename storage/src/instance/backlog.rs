@@ -16,9 +16,9 @@ use prost::Message;
 
 use super::opener::{create_dirs, instance_name};
 use crate::{
+    encrypted_fs::{KeySource, direct::Files},
     error::StorageError,
     raft_types::{LogId, wire},
-    sealed_fs::{KeySource, direct::Files},
 };
 
 /// The committed sections of a tenant's database that this member could not open. A clone is a view of one moment.

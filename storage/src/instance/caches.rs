@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rocksdb::Cache;
 
 use super::{HeldKey, TenantHalf, record_cache::RecordCache};
-use crate::sealed_fs::KeySource;
+use crate::encrypted_fs::KeySource;
 
 /// The capacity with which a database's own cache begins, and the least that it asks for while few are open.
 const OWN_BYTES: usize = 4 << 20;

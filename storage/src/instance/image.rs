@@ -25,7 +25,7 @@ use super::{
     Damage,
     opener::{create_dirs, list},
 };
-use crate::{error::StorageError, raft_types::wire, sealed_fs::verify_checksums};
+use crate::{encrypted_fs::verify_checksums, error::StorageError, raft_types::wire};
 
 const HEAD: &[u8] = &[0];
 

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use coffer_keyring::{DataKey, KeyOwner, KeyVersion, Keyring, StagedKey};
 use zeroize::Zeroizing;
 
-use crate::sealed_fs::{KeySource, SealingKey};
+use crate::encrypted_fs::{EncryptionKey, KeySource};
 
 /// The live keys of one owner: after a rotation in the keyring, the next file uses the new key.
 pub struct RingKeys {
@@ -21,31 +21,31 @@ impl RingKeys {
 }
 
 impl KeySource for RingKeys {
-    fn current(&self) -> Option<Arc<SealingKey>> {
-        self.keyring.current(self.owner).map(sealing_key)
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
+        self.keyring.current(self.owner).map(encryption_key)
     }
 
-    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
-        self.keyring.get(self.owner, KeyVersion(version)).map(sealing_key)
+    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
+        self.keyring.get(self.owner, KeyVersion(version)).map(encryption_key)
     }
 }
 
 /// A key that the keyring doesn't list: of a snapshot being received, or of temporary files.
-pub struct FixedKey(Arc<SealingKey>);
+pub struct FixedKey(Arc<EncryptionKey>);
 
 impl FixedKey {
     /// Encrypts everything with `key`.
     pub fn new(key: Arc<DataKey>) -> Self {
-        Self(sealing_key(key))
+        Self(encryption_key(key))
     }
 }
 
 impl KeySource for FixedKey {
-    fn current(&self) -> Option<Arc<SealingKey>> {
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
         Some(self.0.clone())
     }
 
-    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
+    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
         (version == self.0.version()).then(|| self.0.clone())
     }
 }
@@ -58,7 +58,7 @@ impl FixedKey {
     pub fn random() -> io::Result<Self> {
         let mut secret = Zeroizing::new([0; 32]);
         getrandom::fill(&mut *secret).map_err(io::Error::other)?;
-        Ok(Self(Arc::new(SealingKey::new(1, secret)?)))
+        Ok(Self(Arc::new(EncryptionKey::new(1, secret)?)))
     }
 }
 
@@ -66,11 +66,11 @@ impl FixedKey {
 pub struct NoKeys;
 
 impl KeySource for NoKeys {
-    fn current(&self) -> Option<Arc<SealingKey>> {
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
         None
     }
 
-    fn version(&self, _: u32) -> Option<Arc<SealingKey>> {
+    fn version(&self, _: u32) -> Option<Arc<EncryptionKey>> {
         None
     }
 }
@@ -83,6 +83,6 @@ pub fn staged_keys(key: &StagedKey) -> Arc<dyn KeySource> {
     }
 }
 
-fn sealing_key(key: Arc<DataKey>) -> Arc<SealingKey> {
-    Arc::new(SealingKey::of(key))
+fn encryption_key(key: Arc<DataKey>) -> Arc<EncryptionKey> {
+    Arc::new(EncryptionKey::of(key))
 }

@@ -9,7 +9,7 @@ use std::{
 use librocksdb_sys as ffi;
 use rocksdb::{AsRawPtr, DB};
 
-use crate::sealed_fs::redact;
+use crate::encrypted_fs::redact;
 
 /// Changes options of an open database, which writes an OPTIONS file if they differ.
 ///

@@ -13,7 +13,7 @@ use std::{
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
 
 use super::{OpenKind, Opener, opener::instance_name};
-use crate::{error::StorageError, sealed_fs::KeySource, wipe::on_wiped_stack};
+use crate::{encrypted_fs::KeySource, error::StorageError, wipe::on_wiped_stack};
 
 /// Fills a new database with sorted entries: of a snapshot, a backup, or a copy under other keys.
 ///

@@ -19,8 +19,8 @@ use super::{
 use crate::Thresholds;
 use crate::{
     StorageOptions,
+    encrypted_fs::{self, InstanceState, KeySource},
     error::StorageError,
-    sealed_fs::{self, InstanceState, KeySource},
 };
 
 /// The purpose of an instance, which determines how it writes.
@@ -142,7 +142,7 @@ impl Opener {
             OpenKind::Database if self.own_caches => self.caches.own_blocks(&keys),
             OpenKind::Log | OpenKind::Database => self.caches.blocks.clone(),
         };
-        let env = sealed_fs::sealed_env(
+        let env = encrypted_fs::encrypted_env(
             self.database_disk.clone(),
             self.encryption.then_some(keys),
             self.background_threads,
@@ -183,14 +183,14 @@ impl Opener {
         match kind {
             OpenKind::Log => {
                 options.set_disable_auto_compactions(true);
-                sealed_fs::harden_options(&mut options);
+                encrypted_fs::harden_options(&mut options);
             }
             OpenKind::Database | OpenKind::TenantDatabase => {
                 options.set_write_buffer_size(DATABASE_MEMTABLE_BYTES);
                 options.set_write_buffer_manager(&self.write_buffers);
                 raise_stall_limits(&mut options);
-                sealed_fs::harden_options(&mut options);
-                sealed_fs::allow_missing_wal(&mut options);
+                encrypted_fs::harden_options(&mut options);
+                encrypted_fs::allow_missing_wal(&mut options);
             }
         }
         Ok(options)
@@ -213,7 +213,8 @@ impl Opener {
             create_dirs(&*self.disk, dir)?;
         }
         // RocksDB reports a wrong key as an invalid argument; this returns the actual error.
-        let state = sealed_fs::check_instance(self.disk.clone(), self.encryption.then(|| keys.clone()), dir)?;
+        let state =
+            encrypted_fs::check_instance(self.disk.clone(), self.encryption.then(|| keys.clone()), dir)?;
         if state == InstanceState::Absent && !create {
             return Err(StorageError::RolledBack { what: format!("{instance} is missing") });
         }
@@ -229,7 +230,7 @@ impl Opener {
                 });
             }
             tracing::info!(instance, "resuming its interrupted creation");
-            sealed_fs::allow_missing_wal(&mut options);
+            encrypted_fs::allow_missing_wal(&mut options);
         }
         DB::open(&options, dir).map_err(|source| StorageError::Engine { instance, source })
     }

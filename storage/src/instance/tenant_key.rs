@@ -11,9 +11,9 @@ use parking_lot::RwLock;
 use prost::Message;
 
 use crate::{
+    encrypted_fs::{EncryptionKey, KeySource},
     error::StorageError,
     raft_types::wire::WireError,
-    sealed_fs::{KeySource, SealingKey},
 };
 
 /// In the header of a file, the version of the database's key has these low bits, and that of the tenant's key the
@@ -115,20 +115,20 @@ pub struct DatabaseKeys {
 }
 
 impl KeySource for DatabaseKeys {
-    fn current(&self) -> Option<Arc<SealingKey>> {
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
         // In this order: a half that was made for a new version is never mixed with an old one, or used alone.
         let own = self.keyring.current(KeyOwner::Database(self.database))?;
-        let Some(held) = self.tenant.get() else { return Some(Arc::new(SealingKey::of(own))) };
+        let Some(held) = self.tenant.get() else { return Some(Arc::new(EncryptionKey::of(own))) };
         let half = own.version();
         (half_version(half.0) == half).then(|| self.version(held.sealing_version() << HALF_BITS | half.0))?
     }
 
-    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
+    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
         let half = self.keyring.get(KeyOwner::Database(self.database), half_version(version))?;
         Some(Arc::new(match version >> HALF_BITS {
-            0 => SealingKey::of(half),
+            0 => EncryptionKey::of(half),
             of_tenant => {
-                SealingKey::derived(version, self.tenant.get()?.key.read().0.file_key(of_tenant, &half)?)
+                EncryptionKey::derived(version, self.tenant.get()?.key.read().0.file_key(of_tenant, &half)?)
             }
         }))
     }

@@ -10,8 +10,8 @@ use super::{
     stored::StoredLog,
 };
 use crate::{
+    encrypted_fs::{Segment, SegmentWriter},
     error::StorageError,
-    sealed_fs::{Segment, SegmentWriter},
 };
 
 /// The files of a log, and what they contain.

@@ -15,10 +15,10 @@ use coffer_disk::{Disk, OpenMode};
 
 use crate::{
     StorageOptions,
+    encrypted_fs::{KeySource, Segment},
     error::StorageError,
     instance::opener::{create_dirs, list, remove_tree},
     options::RAFT_DIR,
-    sealed_fs::{KeySource, Segment},
 };
 
 const PREFIX: &str = "segment-";

@@ -10,9 +10,9 @@ use coffer_proto::internal::v1::{CheckpointRecord, LogState, MovedRuns, log_reco
 
 use super::{durability::Durability, recent::Recent, recovery::unreadable, stored};
 use crate::{
+    encrypted_fs::Segment,
     error::StorageError,
     raft_types::{LogId, StoredMembership, Vote, wire},
-    sealed_fs::Segment,
 };
 
 /// What the writer does, in order.

@@ -56,7 +56,7 @@ fn a_migration_may_end_at_any_operation() {
                 let log = fixture.open(&left).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
                 assert_eq!(Content::of(&log).unwrap(), content, "cut at {cut}");
                 assert_eq!((log.shredded_end(), log.checkpoint_end()), (4, 10));
-                assert_eq!(log.peer_memory().recall(2).map(|stamp| stamp.incarnation), Some(7));
+                assert_eq!(log.peer_memory().stamp_of(2).map(|stamp| stamp.incarnation), Some(7));
                 let files = left.files();
                 assert!(files.iter().all(|path| path.to_string_lossy().contains("/segment-")), "{files:?}");
             }

@@ -34,16 +34,16 @@ pub(crate) mod reader;
 mod recent;
 pub(crate) mod recovery;
 mod rewrite;
+mod rolled_back;
 mod shared_feature;
 mod shared_log;
 mod store;
 pub(crate) mod stored;
 mod sync_thread;
 mod wall_clock;
-mod went_back;
 
 pub(crate) use directory::LogDirectory;
 pub use peer_memory::PeerMemory;
+pub use rolled_back::rolled_back;
 pub use store::LogStore;
 pub use wall_clock::WallClock;
-pub use went_back::went_back;

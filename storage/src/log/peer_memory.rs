@@ -8,7 +8,7 @@ use std::{
 use coffer_proto::internal::v1::{PeerRecord, PeerStamp};
 use parking_lot::Mutex;
 
-use super::went_back::{log_order, vote_order};
+use super::rolled_back::{log_order, vote_order};
 use crate::raft_types::wire;
 
 /// Limit on remembered members; a replica set has few, so this is never reached.
@@ -58,7 +58,7 @@ impl PeerMemory {
     }
 
     /// The highest reported position of `member`.
-    pub fn recall(&self, member: u64) -> Option<PeerStamp> {
+    pub fn stamp_of(&self, member: u64) -> Option<PeerStamp> {
         self.0.lock().stamps.get(&member).cloned()
     }
 
@@ -190,11 +190,11 @@ mod tests {
     #[test]
     fn only_the_highest_is_kept_and_changes_are_written_once() {
         let memory = PeerMemory::default();
-        assert_eq!(memory.recall(2), None);
+        assert_eq!(memory.stamp_of(2), None);
         memory.note(2, &stamp(1, 5, 10));
         memory.note(2, &stamp(1, 5, 9));
         memory.note(2, &stamp(1, 4, 99));
-        assert_eq!(memory.recall(2), Some(stamp(1, 5, 10)));
+        assert_eq!(memory.stamp_of(2), Some(stamp(1, 5, 10)));
         assert_eq!(memory.take_changed().len(), 1);
         assert!(memory.take_changed().is_empty());
     }
@@ -205,7 +205,7 @@ mod tests {
         memory.note(2, &stamp(1, 5, 10));
         let newer = PeerStamp { flushed: None, ..stamp(1, 6, 0) };
         memory.note(2, &newer);
-        assert_eq!(memory.recall(2), Some(newer));
+        assert_eq!(memory.stamp_of(2), Some(newer));
     }
 
     #[test]
@@ -213,7 +213,7 @@ mod tests {
         let memory = PeerMemory::default();
         assert_eq!(memory.feature(2), 0);
         memory.note_feature(2, 4);
-        assert_eq!((memory.feature(2), memory.recall(2)), (4, None));
+        assert_eq!((memory.feature(2), memory.stamp_of(2)), (4, None));
         memory.note(2, &stamp(4, 5, 10));
         assert_eq!(memory.feature(2), 5);
         // Late, and from an older program.
@@ -228,6 +228,6 @@ mod tests {
         let memory = PeerMemory::default();
         memory.note(2, &stamp(3, 5, 10));
         let back = PeerMemory::new(memory.take_changed());
-        assert_eq!(back.recall(2), Some(stamp(3, 5, 10)));
+        assert_eq!(back.stamp_of(2), Some(stamp(3, 5, 10)));
     }
 }

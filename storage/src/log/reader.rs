@@ -14,9 +14,9 @@ use super::{
     stored::PinnedRun,
 };
 use crate::{
+    encrypted_fs::SegmentReader,
     error::StorageError,
     raft_types::{Entry, wire},
-    sealed_fs::SegmentReader,
 };
 
 /// Bytes of entries in memory while a range is applied.

@@ -12,9 +12,9 @@ use super::{
     stored::StoredLog,
 };
 use crate::{
+    encrypted_fs::{SegmentReader, SegmentWriter},
     error::StorageError,
     raft_types::wire::{self, WireError},
-    sealed_fs::{SegmentReader, SegmentWriter},
 };
 
 /// The name of the log in messages.

@@ -3,7 +3,7 @@
 use coffer_proto::internal::v1::{LogRecord, MovedRun, MovedRuns, StoredEntry, log_record::Change};
 
 use super::{LogStore, directory::Phase, known_log::Work, reader::entries_of, stored::PinnedRun};
-use crate::{error::StorageError, sealed_fs::SegmentWriter};
+use crate::{encrypted_fs::SegmentWriter, error::StorageError};
 
 /// A copy is synced in steps of this size, so that syncs of new entries don't wait behind a large one.
 const SYNC_BYTES: u64 = 4 << 20;

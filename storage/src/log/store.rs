@@ -30,10 +30,10 @@ use super::{
 use crate::legacy;
 use crate::{
     StorageOptions,
+    encrypted_fs::KeySource,
     error::StorageError,
     instance::RingKeys,
     raft_types::{Entry, LogId, StoredMembership, Vote, wire},
-    sealed_fs::KeySource,
     write_stages::{WriteStages, WriteTrace},
 };
 

@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::{
 };
 use prost::Message;
 
-use crate::sealed_fs::Segment;
+use crate::encrypted_fs::Segment;
 
 /// The state of the files.
 #[derive(Default)]

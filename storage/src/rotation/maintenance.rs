@@ -24,7 +24,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// already receives one delays the purge until it has made no progress for this long, or it might never catch up.
 ///
 /// This covers the reboot of a machine. A member that is down still has the database, so waiting for it loses little.
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// How long openraft has for a purge before it is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ pub struct KeyMaintenance {
     engine: Arc<Engine>,
     log: LogStore,
     raft: Raft,
-    patience: Duration,
+    timeout: Duration,
     drop: Option<Shredding>,
     rewrite: Option<Arc<LogRewrite>>,
     /// The applied index at the last tick.
@@ -62,7 +62,7 @@ impl KeyMaintenance {
         raft: Raft,
         stopped: watch::Receiver<bool>,
     ) -> JoinHandle<()> {
-        Self::spawn_with(engine, log, raft, stopped, PATIENCE)
+        Self::spawn_with(engine, log, raft, stopped, TIMEOUT)
     }
 
     /// As [`Self::spawn`], with another timeout.
@@ -71,9 +71,9 @@ impl KeyMaintenance {
         log: LogStore,
         raft: Raft,
         stopped: watch::Receiver<bool>,
-        patience: Duration,
+        timeout: Duration,
     ) -> JoinHandle<()> {
-        let maintenance = Self { engine, log, raft, patience, drop: None, rewrite: None, applied: 0 };
+        let maintenance = Self { engine, log, raft, timeout, drop: None, rewrite: None, applied: 0 };
         tokio::spawn(maintenance.run(stopped))
     }
 
@@ -137,7 +137,7 @@ impl KeyMaintenance {
         self.blocking(move |engine| {
             engine
                 .databases()
-                .exports()
+                .source_snapshots()
                 .remove_idle(engine.copies().needs().is_some_and(|needs| needs.copy))?;
             if has_applied { remove_overtaken_copy(engine) } else { Ok(()) }
         })
@@ -155,7 +155,7 @@ impl KeyMaintenance {
             return Ok(());
         }
         let end = self.log.last_log_id().map_or(0, |id| id.index);
-        let patience = self.patience;
+        let timeout = self.timeout;
         let drop = self.drop.get_or_insert_with(|| Shredding {
             index,
             through: end.max(index),
@@ -166,8 +166,8 @@ impl KeyMaintenance {
         drop.through = drop.through.min(end.max(drop.index));
         let through = drop.through;
         let asked = drop.asked;
-        let patient = drop.since.elapsed() < patience
-            || self.engine.sending().is_progressing_towards(through, patience);
+        let is_within_timeout =
+            drop.since.elapsed() < timeout || self.engine.sending().is_progressing_towards(through, timeout);
         let purged = self.log.purged().is_some_and(|id| id.index >= through);
         if purged {
             self.log.want_shredding(0);
@@ -179,7 +179,7 @@ impl KeyMaintenance {
         {
             return Ok(());
         }
-        if patient && (self.is_sent_before(through) || self.members_lag(through)) {
+        if is_within_timeout && (self.is_sent_before(through) || self.members_lag(through)) {
             return Ok(());
         }
         if let Some(drop) = &mut self.drop {
@@ -188,7 +188,7 @@ impl KeyMaintenance {
         if self.log.checkpoint_end() <= through {
             self.blocking(|engine| engine.databases().checkpoint().map(std::mem::drop)).await?;
         }
-        if !patient {
+        if !is_within_timeout {
             self.log.want_shredding(through + 1);
         }
         purge(&self.raft, through).await?;

@@ -17,12 +17,12 @@ use rocksdb::{DB, DBRawIterator};
 
 use crate::{
     LogStore, StorageOptions,
+    encrypted_fs::KeySource,
     engine::{Engine, database_dir},
     error::StorageError,
     instance::{FixedKey, Loader, NoKeys, Opener, opener::remove_tree},
     log::LogDirectory,
     raft_types::FEATURE,
-    sealed_fs::KeySource,
     snapshot::DatabaseDigest,
 };
 

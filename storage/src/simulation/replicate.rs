@@ -212,11 +212,11 @@ impl ReplicaSet {
         }
         self.note(format!("{id} sends {follower} a snapshot through {last}"));
         self.stats.count("snapshots sent");
-        let patience = self.rng.random_bool(0.15).then(|| self.rng.random_range(1..6));
+        let max_messages = self.rng.random_bool(0.15).then(|| self.rng.random_range(1..6));
         let vote = Vote::new_committed(self.members[&id].term(), id);
         let from = &self.members[&id];
         let engine = self.members[&follower].life()?.engine.clone();
-        let received = match carry_over(&snapshot, &vote, &engine, patience) {
+        let received = match carry_over(&snapshot, &vote, &engine, max_messages) {
             // Dropping a database during the transfer aborts it: a later view is complete.
             Err(Broken::Sending(StorageError::DatabaseNotFound(_))) => return Ok(()),
             Err(Broken::Sending(error)) => return from.allow("send a snapshot", Err(error)),
@@ -260,12 +260,12 @@ enum Broken {
     Receiving(StorageError),
 }
 
-/// Sends and receives a view; `None` if it is interrupted after `patience` messages.
+/// Sends and receives a view; `None` if it is interrupted after `max_messages` messages.
 fn carry_over(
     view: &Snapshot,
     vote: &Vote,
     to: &Arc<Engine>,
-    patience: Option<usize>,
+    max_messages: Option<usize>,
 ) -> Result<Option<Snapshot>, Broken> {
     let mut receiver = None;
     let mut finished = None;
@@ -273,7 +273,7 @@ fn carry_over(
     let mut messages = 0;
     let sent = view.snapshot.send_messages(vote, |message| {
         messages += 1;
-        if patience.is_some_and(|patience| messages > patience) {
+        if max_messages.is_some_and(|max_messages| messages > max_messages) {
             return false;
         }
         let taken = match (message.body, &mut receiver) {

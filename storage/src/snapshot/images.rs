@@ -173,7 +173,7 @@ impl Draft {
         let lock = slot.lock()?;
         let image = Image {
             dir,
-            tenant: lock.custody.id(),
+            tenant: lock.key_state.id(),
             conversion: None,
             note: CheckpointDatabase { database_id: slot.id().0, ..CheckpointDatabase::default() },
             halves: Vec::new(),

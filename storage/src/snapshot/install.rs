@@ -78,6 +78,6 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     live.publish(Some(last), Some(meta.last_membership.clone()), &[]);
     live.wake_system_watchers(true);
     drop(generation_turn);
-    live.slots().iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.custody.request_review());
+    live.slots().iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.key_state.request_review());
     Ok(())
 }

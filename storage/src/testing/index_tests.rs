@@ -293,11 +293,11 @@ fn the_key_that_is_taken_is_told_beside_the_message() {
     ] {
         let result = node.run(action);
         let error = result.failures.first().map_or(&result.error, |failure| &failure.error);
-        let told = error.as_ref().map_or(&[][..], |error| &error.details);
-        let found = if told.is_empty() {
+        let reported = error.as_ref().map_or(&[][..], |error| &error.details);
+        let found = if reported.is_empty() {
             doc! {}
         } else {
-            coffer_document::decode_document(told).unwrap()
+            coffer_document::decode_document(reported).unwrap()
         };
         assert_eq!(found, expected);
     }

@@ -72,7 +72,7 @@ fn seen(node: &TestNode) -> Seen {
         checkpoint: node.log.checkpoint_end(),
         applied: node.engine.databases().applied(),
         entries: node.log.read_present(.., u64::MAX).unwrap(),
-        peer: node.log.peer_memory().recall(2),
+        peer: node.log.peer_memory().stamp_of(2),
         shredded: node.log.shredded_end(),
     }
 }
@@ -124,9 +124,9 @@ fn fill(node: &mut TestNode) {
     node.log.write_shredded(4).unwrap();
     node.commit();
     // The memory of peers is written in the background.
-    let patience = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
     while !node.log.has_peer_record(2) {
-        assert!(std::time::Instant::now() < patience, "the peer is not written");
+        assert!(std::time::Instant::now() < deadline, "the peer is not written");
         node.log.sync().unwrap();
         #[expect(clippy::disallowed_methods, reason = "a poll loop with a deadline")]
         std::thread::sleep(std::time::Duration::from_millis(50));

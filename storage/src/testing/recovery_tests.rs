@@ -3,7 +3,7 @@
 use bson::doc;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
-use coffer_testkit::LogEar;
+use coffer_testkit::LogCapture;
 use openraft::{EntryPayload, storage::RaftLogStorage};
 
 use super::{
@@ -225,9 +225,9 @@ fn a_snapshot_is_the_same_state_under_other_keys_and_survives_a_restart() {
     let cursor = follower.engine.queries().find(crate::FindQuery::new(DatabaseId(gone), "c")).unwrap();
     crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
     assert!(cursor.is_gone());
-    let ear = LogEar::new("rocksdb");
-    tracing::subscriber::with_default(ear.clone(), || drop(cursor));
-    assert_eq!(ear.heard(), [], "a client that waits on a replaced database");
+    let capture = LogCapture::new("rocksdb");
+    tracing::subscriber::with_default(capture.clone(), || drop(cursor));
+    assert_eq!(capture.heard(), [], "a client that waits on a replaced database");
     assert_eq!((hashes(&follower, a), hashes(&follower, b)), before);
     assert_eq!(follower.engine.databases().id("gone"), None);
     assert_eq!(follower.engine.databases().applied(), snapshot.meta.last_log_id);
@@ -293,9 +293,9 @@ fn a_snapshot_that_is_not_finished_or_not_whole_leaves_nothing() {
             }
         }
         assert_eq!(outcome.is_some(), damage > 0);
-        let ear = LogEar::new("rocksdb");
-        tracing::subscriber::with_default(ear.clone(), || drop(receiver));
-        assert_eq!(ear.heard(), [], "a database was closed after its directory had been removed");
+        let capture = LogCapture::new("rocksdb");
+        tracing::subscriber::with_default(capture.clone(), || drop(receiver));
+        assert_eq!(capture.heard(), [], "a database was closed after its directory had been removed");
         assert!(!staging.exists(), "damage {damage}");
     }
     assert_eq!(follower.engine.databases().id("a"), None);

@@ -98,13 +98,13 @@ impl ReplicaSet {
     }
 
     /// Starts key maintenance on the members that don't run it yet.
-    pub fn look_after_keys(&mut self, patience: Duration) {
+    pub fn look_after_keys(&mut self, limit: Duration) {
         for (id, Running { node, raft }) in &self.members {
             self.maintenance.entry(*id).or_insert_with(|| {
                 let (stop, stopped) = watch::channel(false);
                 let engine = node.engine.clone();
                 let log = node.log.clone();
-                (stop, KeyMaintenance::spawn_with(engine, log, raft.clone(), stopped, patience))
+                (stop, KeyMaintenance::spawn_with(engine, log, raft.clone(), stopped, limit))
             });
         }
     }
@@ -160,9 +160,9 @@ impl ReplicaSet {
 
     /// Writes through the current leader until it is acknowledged.
     pub async fn write(&self, command: &Command) -> CommandResult {
-        let patience = tokio::time::Instant::now() + Duration::from_secs(60);
+        let limit = tokio::time::Instant::now() + Duration::from_secs(60);
         loop {
-            assert!(tokio::time::Instant::now() < patience, "no write is acknowledged");
+            assert!(tokio::time::Instant::now() < limit, "no write is acknowledged");
             if let Some(leader) = self.leader() {
                 let write = self.members[&leader].raft.client_write(Proposal::new(command));
                 match tokio::time::timeout(Duration::from_secs(3), write).await {
@@ -180,7 +180,7 @@ impl ReplicaSet {
 
     /// Waits until all members have applied the same entries.
     pub async fn converge(&self) {
-        let patience = tokio::time::Instant::now() + Duration::from_secs(60);
+        let limit = tokio::time::Instant::now() + Duration::from_secs(60);
         loop {
             let applied: Vec<_> =
                 self.members.values().map(|member| member.node.engine.databases().applied()).collect();
@@ -189,7 +189,7 @@ impl ReplicaSet {
                 return;
             }
             assert!(
-                tokio::time::Instant::now() < patience,
+                tokio::time::Instant::now() < limit,
                 "the members do not converge: {applied:?}, {last:?}"
             );
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -158,7 +158,7 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
             set.look_after_keys(std::time::Duration::from_secs(2));
         }
     }
-    let patience = tokio::time::Instant::now() + std::time::Duration::from_secs(120);
+    let deadline = tokio::time::Instant::now() + std::time::Duration::from_secs(120);
     loop {
         let done = set.members.values().all(|member| {
             let engine = &member.node.engine;
@@ -181,7 +181,7 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
             break;
         }
         let states: Vec<_> = set.members.values().map(|m| m.node.engine.keys().shred_states()).collect();
-        assert!(tokio::time::Instant::now() < patience, "not shredded: {states:?}");
+        assert!(tokio::time::Instant::now() < deadline, "not shredded: {states:?}");
         sequence += 1;
         set.write(&with_retry(insert(db, "c", &[doc! {"_id": sequence as i64}]), 1, sequence, 0, 0)).await;
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;

@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{
     AggregateQuery, Cancel, FindQuery, StorageError, StorageOptions,
+    encrypted_fs::{check_header, sealed_files},
     instance::{FixedKey, RingKeys},
-    sealed_fs::{check_header, sealed_files},
 };
 
 fn fill(node: &mut TestNode, db: u64, ids: std::ops::Range<i32>) {

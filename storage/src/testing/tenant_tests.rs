@@ -27,8 +27,8 @@ use super::{
 };
 use crate::{
     Cancel, ClusterTime, FEATURE, FindQuery, StorageError, SystemKind,
+    encrypted_fs::{EncryptionKey, KeySource, check_header, sealed_files},
     raft_types::{Entry, wire},
-    sealed_fs::{KeySource, SealingKey, check_header, sealed_files},
     sequencer::{Grouping, Request, Sequencer},
     streams::{ChangeStream, Namespaces, Start, Tail, Wanted, Watched},
 };
@@ -161,11 +161,11 @@ fn neither_the_log_nor_the_members_own_key_shows_a_document_or_a_collection() {
     /// This member's half for whatever version a file names.
     struct Half(std::sync::Arc<coffer_keyring::DataKey>);
     impl KeySource for Half {
-        fn current(&self) -> Option<std::sync::Arc<SealingKey>> {
+        fn current(&self) -> Option<std::sync::Arc<EncryptionKey>> {
             None
         }
-        fn version(&self, version: u32) -> Option<std::sync::Arc<SealingKey>> {
-            Some(SealingKey::new(version, (*self.0.bytes()).into()).unwrap().into())
+        fn version(&self, version: u32) -> Option<std::sync::Arc<EncryptionKey>> {
+            Some(EncryptionKey::new(version, (*self.0.bytes()).into()).unwrap().into())
         }
     }
     let dir = tempfile::tempdir().unwrap();

@@ -26,14 +26,14 @@ use crate::{
 const HELD: Duration = Duration::from_millis(20);
 
 /// Timeout for everything here, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits in a test without a runtime.
 #[expect(clippy::disallowed_methods, reason = "a poll loop")]
 fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !condition() {
-        assert!(begun.elapsed() < PATIENCE, "waited in vain: {what}");
+        assert!(begun.elapsed() < TIMEOUT, "waited in vain: {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -130,7 +130,7 @@ async fn write(
         Slow::Followers => seen.passages(Stage::FsyncWait) > synced,
         Slow::Leader => seen.passages(Stage::Replicate) > before[2].0,
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !far_enough() && !waiting.is_finished() && set.leader() == Some(leader) {
         assert!(Instant::now() < deadline, "the write goes nowhere");
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -142,7 +142,7 @@ async fn write(
     }
     let passed = since.elapsed();
     held.iter().for_each(|id| set.release_log_syncs(*id));
-    let took = tokio::time::timeout(PATIENCE, waiting).await.ok()?.unwrap()?;
+    let took = tokio::time::timeout(TIMEOUT, waiting).await.ok()?.unwrap()?;
     let spent: Vec<_> =
         LINE.iter().zip(&before).map(|(stage, (_, spent))| seen.spent(*stage) - *spent).collect();
     let once = LINE.iter().zip(&before).all(|(stage, (passages, _))| seen.passages(*stage) == passages + 1);
@@ -157,7 +157,7 @@ async fn slow_followers_are_seen_as_replication_and_a_slow_leader_as_waiting_to_
     for slow in [Slow::Followers, Slow::Leader] {
         let begun = Instant::now();
         let (spent, held, took) = loop {
-            assert!(begun.elapsed() < PATIENCE, "no leader stays one for long enough");
+            assert!(begun.elapsed() < TIMEOUT, "no leader stays one for long enough");
             sequence += 1;
             let command =
                 with_retry(insert(db, "c", &[doc! {"_id": format!("{sequence}")}]), 1, sequence, 0, 0);

@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-use super::{PASSWORD, PATIENCE, text};
+use super::{PASSWORD, TIMEOUT, text};
 
 #[derive(Clone)]
 pub struct Caller {
@@ -103,7 +103,7 @@ impl Caller {
             Ok(reply) if holds(&reply) => Ok(reply),
             other => Err(format!("{:?}", other.map(|reply| reply.text))),
         };
-        wait_for(path, PATIENCE, look).await
+        wait_for(path, TIMEOUT, look).await
     }
 
     pub async fn post(&self, path: &str, fields: &[(&str, &str)]) -> Result<Reply> {

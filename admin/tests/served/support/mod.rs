@@ -21,7 +21,7 @@ pub use self::http::{Caller, Reply};
 
 pub const OWNER: &str = "ada@example.com";
 pub const PASSWORD: &str = "correct horse battery";
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const TIMEOUT: Duration = Duration::from_secs(90);
 pub const HOME: &str = "us-east-1";
 pub const FALLBACK: &str = "eu-west-1";
 
@@ -160,7 +160,7 @@ impl Admin {
     pub async fn stop(&mut self) -> Result<()> {
         let mut process = self.process.take().context("it doesn't run")?;
         process.signal(rustix::process::Signal::TERM)?;
-        let status = process.wait(PATIENCE).await?;
+        let status = process.wait(TIMEOUT).await?;
         let log = process.output();
         let unwanted = ["panicked", "a request failed", "mdb_sa_sk_", PASSWORD, &self.key[9..]];
         ensure!(status.success() && !unwanted.iter().any(|text| log.contains(text)), "{status}:\n{log}");
@@ -273,5 +273,5 @@ pub async fn wait_wrapped_by(cluster: &Cluster, cmk: &str) -> Result<()> {
         }
         Ok(())
     };
-    wait_for("new master keys", PATIENCE, is_wrapped).await
+    wait_for("new master keys", TIMEOUT, is_wrapped).await
 }

@@ -61,7 +61,7 @@ impl Receiver {
             let inbox = self.inbox.lock();
             if holds(&inbox) { Ok(inbox.letters.clone()) } else { Err(format!("{:#?}", inbox.letters)) }
         };
-        wait_for(what, super::PATIENCE, look).await
+        wait_for(what, super::TIMEOUT, look).await
     }
 
     async fn start<F: Future<Output = Result<()>> + Send + 'static>(

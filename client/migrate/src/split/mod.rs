@@ -143,12 +143,12 @@ impl Router {
     }
 
     /// What becomes of documents without a tenant, after their number.
-    fn fate_of_rest(&self, number: &str, example: &str) -> String {
-        let fate = match self.moves_rest {
+    fn action_for_rest(&self, number: &str, example: &str) -> String {
+        let planned_action = match self.moves_rest {
             true => format!("they are copied to the database {} of the target", self.shared),
             false => "they stay only in the shared collection".to_owned(),
         };
-        format!("documents without a usable {}: {number}, such as {example}; {fate}", self.field)
+        format!("documents without a usable {}: {number}, such as {example}; {planned_action}", self.field)
     }
 }
 

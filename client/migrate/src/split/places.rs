@@ -88,7 +88,7 @@ impl Migration {
             let keys = without_tenant.entry(name.clone()).or_default();
             let key = Key::of(document)?;
             if keys.is_empty() {
-                self.notice(format!("{name}: {}", router.fate_of_rest("at least 1", &key.to_string())));
+                self.notice(format!("{name}: {}", router.action_for_rest("at least 1", &key.to_string())));
             }
             keys.extend((keys.len() < MAX_COUNTED).then_some(key));
         }
@@ -101,7 +101,7 @@ impl Migration {
             let number = format!("{}{}", if keys.len() < MAX_COUNTED { "" } else { "at least " }, keys.len());
             Some(Finding {
                 name: name.to_string(),
-                what: self.router.as_ref()?.fate_of_rest(&number, &keys.first()?.to_string()),
+                what: self.router.as_ref()?.action_for_rest(&number, &keys.first()?.to_string()),
             })
         };
         self.places.without_tenant.borrow().iter().filter_map(describe).collect()

@@ -112,6 +112,6 @@ impl Router {
                 }
             }
         }
-        Ok(example.map(|example| self.fate_of_rest(&without_tenant.to_string(), &example)))
+        Ok(example.map(|example| self.action_for_rest(&without_tenant.to_string(), &example)))
     }
 }

@@ -1,14 +1,14 @@
 //! Moves users and roles with the keys of their passwords, in the way of `mongorestore`.
 
-mod fate;
+mod planned_action;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bson::{Bson, Document, doc};
 use coffer_document::ErrorCode;
 
-pub use self::fate::Fate;
-use self::fate::{KEEPS_OWN, Policy, gained_roles};
+pub use self::planned_action::PlannedAction;
+use self::planned_action::{KEEPS_OWN, Policy, gained_roles};
 use crate::error::unless;
 use crate::server::documents_in;
 use crate::target::state::{self, Finished, State};
@@ -89,9 +89,14 @@ impl Table {
         let accounts = ids.into_iter().map(|id| {
             let source = wanted.remove(&id).map(normalized);
             let target = present.remove(&id).map(normalized);
-            Account { fate: policy.fate(&id, source.as_ref(), target.as_ref()), id, source, target }
+            Account {
+                planned_action: policy.planned_action(&id, source.as_ref(), target.as_ref()),
+                id,
+                source,
+                target,
+            }
         });
-        Ok(accounts.filter(|account| account.fate != Fate::Unrelated).collect())
+        Ok(accounts.filter(|account| account.planned_action != PlannedAction::Unrelated).collect())
     }
 }
 
@@ -104,26 +109,31 @@ pub struct Account {
     pub id: String,
     pub source: Option<Document>,
     pub target: Option<Document>,
-    pub fate: Fate,
+    pub planned_action: PlannedAction,
 }
 
 impl Account {
     /// Whether the target has yet to be changed for it.
     pub fn differs(&self) -> bool {
-        matches!(self.fate, Fate::Created | Fate::Replaced | Fate::Dropped)
+        matches!(
+            self.planned_action,
+            PlannedAction::Created | PlannedAction::Replaced | PlannedAction::Dropped
+        )
     }
 
     /// What the operator must be told of its fate.
     pub fn note(&self) -> Option<String> {
-        match self.fate {
-            Fate::Stays(why) => Some(why.to_owned()),
-            Fate::Dropped => Some("the source no longer has it, so it is dropped in the target".to_owned()),
-            Fate::Replaced => {
+        match self.planned_action {
+            PlannedAction::Stays(why) => Some(why.to_owned()),
+            PlannedAction::Dropped => {
+                Some("the source no longer has it, so it is dropped in the target".to_owned())
+            }
+            PlannedAction::Replaced => {
                 let gained = gained_roles(self.source.as_ref()?, self.target.as_ref()?).join(", ");
                 let rights = if gained.is_empty() { gained } else { format!(", and gains the {gained}") };
                 Some(format!("it replaces the target's{rights}"))
             }
-            Fate::Unrelated | Fate::Equal | Fate::Created => None,
+            PlannedAction::Unrelated | PlannedAction::Equal | PlannedAction::Created => None,
         }
     }
 }
@@ -204,7 +214,7 @@ impl Migration {
             if let Some(note) = account.note().filter(|note| note != KEEPS_OWN) {
                 self.notice(format!("{}: {note}", account.id));
             }
-            if account.differs() || account.fate == Fate::Equal {
+            if account.differs() || account.planned_action == PlannedAction::Equal {
                 moved.insert(account.id.clone());
             }
         }
@@ -213,17 +223,21 @@ impl Migration {
 
     /// Changes roles in place, as a drop would take them from the target's own users. Returns whether there were any.
     async fn update_roles(&self, roles: &[Account]) -> Result<bool, Error> {
-        let of =
-            |fate| roles.iter().filter(move |role| role.fate == fate).filter_map(|role| role.source.as_ref());
-        if of(Fate::Replaced).next().is_none() {
+        let of = |planned_action| {
+            roles
+                .iter()
+                .filter(move |role| role.planned_action == planned_action)
+                .filter_map(|role| role.source.as_ref())
+        };
+        if of(PlannedAction::Replaced).next().is_none() {
             return Ok(false);
         }
         // They may inherit these.
-        let created: Vec<_> = of(Fate::Created).cloned().collect();
+        let created: Vec<_> = of(PlannedAction::Created).cloned().collect();
         if !created.is_empty() {
             self.merge(TABLES[0], created).await?;
         }
-        for role in of(Fate::Replaced) {
+        for role in of(PlannedAction::Replaced) {
             let mut update = doc! { "updateRole": role.get("role") };
             for field in ["privileges", "roles", "authenticationRestrictions"] {
                 update.insert(field, role.get_array(field).cloned().unwrap_or_default());

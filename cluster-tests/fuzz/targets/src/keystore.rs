@@ -19,7 +19,7 @@ pub fn keystore(data: &[u8]) {
     let cluster = ClusterId::parse(CLUSTER).expect("it is an id");
     if let Ok(Some(sealed)) = SealedKeystore::open_on(path, &cluster, MEMBER, disk.clone()) {
         let cmk = KeyName::parse(CMK).expect("it is an ARN");
-        drop((sealed.wrap_info(), sealed.settings().map(<[u8]>::len), sealed.vouch(&[cmk])));
+        drop((sealed.wrap_info(), sealed.settings().map(<[u8]>::len), sealed.confirm(&[cmk])));
     }
     if let Ok(Some(plain)) = Keyring::open_plain_on(path, &cluster, MEMBER, disk) {
         drop((plain.report(), plain.databases(), plain.tombstones()));

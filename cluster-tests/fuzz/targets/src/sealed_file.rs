@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use coffer_storage::sealed_fs::{KeySource, SealingKey, check_contents, check_header, header_key_versions};
+use coffer_storage::encrypted_fs::{
+    EncryptionKey, KeySource, check_contents, check_header, header_key_versions,
+};
 use coffer_testkit::SimDisk;
 use zeroize::Zeroizing;
 
@@ -11,14 +13,14 @@ use zeroize::Zeroizing;
 struct GoldenKeys;
 
 impl KeySource for GoldenKeys {
-    fn current(&self) -> Option<Arc<SealingKey>> {
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
         self.version(2)
     }
 
-    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
+    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
         let mut secret = [42; 32];
         secret[..4].copy_from_slice(&version.to_le_bytes());
-        let key = SealingKey::new(version, Zeroizing::new(secret)).expect("there is memory for a key");
+        let key = EncryptionKey::new(version, Zeroizing::new(secret)).expect("there is memory for a key");
         (1..=2).contains(&version).then(|| Arc::new(key))
     }
 }

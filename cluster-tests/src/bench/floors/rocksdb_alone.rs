@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use coffer_disk::RealDisk;
-use coffer_storage::sealed_fs::{KeySource, SealingKey, allow_missing_wal, harden_options, sealed_env};
+use coffer_storage::encrypted_fs::{
+    EncryptionKey, KeySource, allow_missing_wal, encrypted_env, harden_options,
+};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use rocksdb::{DB, DBCompressionType, Options, WriteBatch, WriteOptions};
@@ -35,14 +37,14 @@ impl Loaded {
     }
 }
 
-struct OneKey(Arc<SealingKey>);
+struct OneKey(Arc<EncryptionKey>);
 
 impl KeySource for OneKey {
-    fn current(&self) -> Option<Arc<SealingKey>> {
+    fn current(&self) -> Option<Arc<EncryptionKey>> {
         Some(Arc::clone(&self.0))
     }
 
-    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
+    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
         (version == self.0.version()).then(|| self.current()).flatten()
     }
 }
@@ -54,8 +56,8 @@ impl KeySource for OneKey {
 /// RocksDB's.
 pub fn import(records: u64, value_size: usize, plain: bool) -> anyhow::Result<Loaded> {
     let folder = tempfile::tempdir()?;
-    let key: Arc<dyn KeySource> = Arc::new(OneKey(Arc::new(SealingKey::new(1, Zeroizing::new([9; 32]))?)));
-    let env = sealed_env(Arc::new(RealDisk), (!plain).then_some(key), 2)?;
+    let key: Arc<dyn KeySource> = Arc::new(OneKey(Arc::new(EncryptionKey::new(1, Zeroizing::new([9; 32]))?)));
+    let env = encrypted_env(Arc::new(RealDisk), (!plain).then_some(key), 2)?;
     let mut options = Options::default();
     options.set_env(&env);
     options.create_if_missing(true);

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::{DATABASE, DOCUMENTS, target, things};
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 /// Concurrent calls.
 const CALLS: i64 = 200;
@@ -27,24 +27,24 @@ pub struct ClientFlood {
     name: &'static str,
     summary: &'static str,
     /// The timeout, after which it gives up on the call and sends the next one.
-    patience: Duration,
+    time_limit: Duration,
     tasks: JoinSet<()>,
     calls: Arc<AtomicU64>,
 }
 
 impl ClientFlood {
-    fn new(name: &'static str, summary: &'static str, patience: Duration) -> Self {
-        Self { name, summary, patience, tasks: JoinSet::new(), calls: Arc::default() }
+    fn new(name: &'static str, summary: &'static str, time_limit: Duration) -> Self {
+        Self { name, summary, time_limit, tasks: JoinSet::new(), calls: Arc::default() }
     }
 
     /// A client that reads all answers.
-    pub fn patient() -> Self {
+    pub fn with_long_timeout() -> Self {
         let summary = "a client has 200 calls in progress at all times: queries without an index, and writes";
         Self::new("client-flood", summary, Duration::from_secs(60))
     }
 
     /// One with too short a timeout: members finish abandoned calls, or cancel them.
-    pub fn impatient() -> Self {
+    pub fn with_short_timeout() -> Self {
         let summary = "a client has 200 calls in progress at all times, and cancels each after 3 ms";
         Self::new("client-impatient", summary, Duration::from_millis(3))
     }
@@ -75,7 +75,11 @@ impl Fault for ClientFlood {
         Duration::from_millis(500)..=Duration::from_secs(3)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Err(injection) = target(field).await {
             return Ok(injection);
         }
@@ -83,10 +87,10 @@ impl Fault for ClientFlood {
         for number in 0..CALLS {
             let client = client.clone();
             let calls = Arc::clone(&self.calls);
-            let patience = self.patience;
+            let time_limit = self.time_limit;
             self.tasks.spawn(async move {
                 loop {
-                    if matches!(timeout(patience, call(&client, number)).await, Ok(Err(_))) {
+                    if matches!(timeout(time_limit, call(&client, number)).await, Ok(Err(_))) {
                         sleep(PAUSE).await;
                     }
                     calls.fetch_add(1, Ordering::Relaxed);
@@ -96,7 +100,7 @@ impl Fault for ClientFlood {
         Ok(Injection::Installed(self.summary.to_owned()))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         self.tasks.shutdown().await;
         tracing::info!(calls = self.calls.swap(0, Ordering::Relaxed), "{} has ended", self.name);
         field.release(self.name);

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::heavy::{AT_ONCE, FILLING};
 use super::{Abuse, CALL, DATABASE, Heavy, target};
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 use crate::mongo_connection::{MongoConnection, message, raw_message};
 
 /// Between a reply and the next request, as drivers pause before a retry. Idle transactions must be many to reach their limit.
@@ -182,7 +182,11 @@ impl Fault for ClientGreedy {
         2 * HEAD_START..=4 * HEAD_START
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let (member, address) = match target(field).await {
             Ok(target) => target,
             Err(injection) => return Ok(injection),
@@ -193,7 +197,7 @@ impl Fault for ClientGreedy {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         // Other faults may have killed or deposed its member.
         if let Err(error) = self.stop().await {
             tracing::info!(%error, "client-greedy has lost its member");

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{DATABASE, target};
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 use crate::mongo_connection::{MongoConnection, raw_message};
 
 pub(super) const AT_ONCE: usize = 30;
@@ -201,7 +201,11 @@ impl Fault for ClientHeavy {
         Duration::from_secs(2)..=Duration::from_secs(6)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let (member, address) = match target(field).await {
             Ok(target) => target,
             Err(injection) => return Ok(injection),
@@ -212,7 +216,7 @@ impl Fault for ClientHeavy {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         self.calls.shutdown().await;
         field.release(self.name());
         Ok(())

@@ -28,7 +28,7 @@ use std::time::Duration;
 use bson::doc;
 use coffer_client::{Client, ClientOptions, Collection, Error, FindOptions, InsertManyOptions};
 
-use super::{Battlefield, Fault, Injection, leader};
+use super::{ClusterUnderTest, Fault, Injection, leader};
 
 /// The database that these clients use.
 pub const DATABASE: &str = "chaos-clients";
@@ -45,8 +45,8 @@ pub fn client_faults() -> Vec<Box<dyn Fault>> {
     vec![
         Box::new(ClientVanished),
         Box::new(ClientStalled::default()),
-        Box::new(ClientFlood::patient()),
-        Box::new(ClientFlood::impatient()),
+        Box::new(ClientFlood::with_long_timeout()),
+        Box::new(ClientFlood::with_short_timeout()),
         Box::new(ClientSessions),
         Box::new(ClientSilent::default()),
     ]
@@ -70,7 +70,7 @@ fn driver(address: &str) -> Result<Client, Error> {
 }
 
 /// The leader, to which drivers send their queries, and its address. Ensures that there is data to read.
-async fn target(field: &Battlefield) -> Result<(u64, String), Injection> {
+async fn target(field: &ClusterUnderTest) -> Result<(u64, String), Injection> {
     let Some(leader) = leader(field).await else {
         return Err(Injection::Skipped("no leader".to_owned()));
     };

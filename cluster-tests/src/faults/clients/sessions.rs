@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 
 use super::{DATABASE, target};
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "client-sessions";
 
@@ -61,7 +61,11 @@ impl Fault for ClientSessions {
         Duration::ZERO..=Duration::ZERO
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let member = match target(field).await {
             Ok((member, _)) => member,
             Err(injection) => return Ok(injection),
@@ -86,7 +90,7 @@ impl Fault for ClientSessions {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         field.release(NAME);
         Ok(())
     }

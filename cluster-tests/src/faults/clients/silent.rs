@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "client-silent";
 
@@ -41,7 +41,11 @@ impl Fault for ClientSilent {
         Duration::from_secs(1)..=Duration::from_secs(6)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let Some(id) = field.free().choose(rng).copied() else {
             return Ok(Injection::Skipped("no member is available".to_owned()));
         };
@@ -61,7 +65,7 @@ impl Fault for ClientSilent {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         self.connections.clear();
         field.release(NAME);
         Ok(())

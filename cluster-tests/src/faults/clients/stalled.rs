@@ -10,7 +10,7 @@ use futures::future::join_all;
 use rand_chacha::ChaCha8Rng;
 
 use super::{driver, target, things};
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "client-stalled";
 
@@ -37,7 +37,11 @@ impl Fault for ClientStalled {
         Duration::from_secs(1)..=Duration::from_secs(6)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let (member, address) = match target(field).await {
             Ok(target) => target,
             Err(injection) => return Ok(injection),
@@ -56,7 +60,7 @@ impl Fault for ClientStalled {
         )))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         self.begun.clear();
         field.release(NAME);
         Ok(())

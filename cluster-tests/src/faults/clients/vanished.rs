@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::timeout;
 
 use super::{DATABASE, Line, driver, target};
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "client-vanished";
 
@@ -73,7 +73,11 @@ impl Fault for ClientVanished {
         Duration::ZERO..=Duration::ZERO
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let (member, address) = match target(field).await {
             Ok(target) => target,
             Err(injection) => return Ok(injection),
@@ -94,7 +98,7 @@ impl Fault for ClientVanished {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         // Members keep the remains until their timeouts.
         field.release(NAME);
         Ok(())

@@ -9,8 +9,8 @@ use anyhow::Context;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection, membership::victim};
-use super::start::{WENT_BACK, acknowledged_beyond, start_refused};
+use super::super::{ClusterUnderTest, Fault, Injection, membership::victim};
+use super::start::{ROLLED_BACK, acknowledged_beyond, start_refused};
 use crate::files::{copy_folder, files_under};
 use crate::stream_file::{cut_after_frame, frame_ends};
 
@@ -44,7 +44,7 @@ fn newest_wal(data: &Path) -> anyhow::Result<Option<PathBuf>> {
 }
 
 /// Waits until the member has acknowledged further entries.
-async fn more_than_now(field: &Battlefield, id: u64) -> anyhow::Result<bool> {
+async fn more_than_now(field: &ClusterUnderTest, id: u64) -> anyhow::Result<bool> {
     match field.cluster.member(id).status().await {
         Ok(status) => acknowledged_beyond(field, id, status.last_log_index).await,
         Err(_) => Ok(false),
@@ -71,7 +71,11 @@ impl Fault for CutWal {
         Duration::ZERO..=Duration::from_secs(4)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let id = match victim(field, rng, NAME).await? {
             Ok(id) => id,
             Err(why) => return Ok(Injection::Skipped(why)),
@@ -103,14 +107,14 @@ impl Fault for CutWal {
         let aside = own.with_file_name("data-aside");
         copy_folder(&own, &aside)?;
         cut_after_frame(&wal, keep)?;
-        let start = start_refused(field, id, &[WENT_BACK]).await?;
+        let start = start_refused(field, id, &[ROLLED_BACK]).await?;
         // The start has opened the truncated log, so the whole directory must be restored.
         fs::remove_dir_all(&own).with_context(|| format!("removing {}", own.display()))?;
         fs::rename(&aside, &own).with_context(|| format!("restoring {}", own.display()))?;
         Ok(Injection::Installed(format!("member {id} with {keep} of {of} frames: {start:?}")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.down.take() {
             field.cluster.member_mut(id).start()?;
         }

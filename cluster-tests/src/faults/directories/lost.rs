@@ -8,8 +8,8 @@ use anyhow::Context;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection, membership::victim};
-use super::start::{WENT_BACK, start_refused};
+use super::super::{ClusterUnderTest, Fault, Injection, membership::victim};
+use super::start::{ROLLED_BACK, start_refused};
 
 const NAME: &str = "directory-lost";
 
@@ -34,7 +34,11 @@ impl Fault for Lost {
         Duration::ZERO..=Duration::from_secs(4)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let id = match victim(field, rng, NAME).await? {
             Ok(id) => id,
             Err(why) => return Ok(Injection::Skipped(why)),
@@ -43,14 +47,14 @@ impl Fault for Lost {
         let own = field.cluster.member(id).data_dir();
         let aside = own.with_file_name("data-aside");
         fs::rename(&own, &aside).with_context(|| format!("moving {} away", own.display()))?;
-        let start = start_refused(field, id, &[WENT_BACK]).await?;
+        let start = start_refused(field, id, &[ROLLED_BACK]).await?;
         fs::remove_dir_all(&own).with_context(|| format!("removing {}", own.display()))?;
         fs::rename(&aside, &own).with_context(|| format!("restoring {}", own.display()))?;
         self.down = Some(id);
         Ok(Injection::Installed(format!("member {id} without a directory: {start:?}")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.down.take() {
             field.cluster.member_mut(id).start()?;
         }

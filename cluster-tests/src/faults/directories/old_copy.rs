@@ -11,14 +11,14 @@ use async_trait::async_trait;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection, membership::victim};
-use super::start::{WENT_BACK, acknowledged_beyond, start_refused};
+use super::super::{ClusterUnderTest, Fault, Injection, membership::victim};
+use super::start::{ROLLED_BACK, acknowledged_beyond, start_refused};
 use crate::files::{copy_folder, replace_folder};
 
 const NAME: &str = "directory-old-copy";
 
 /// Exit statuses of a member with an inconsistent directory, whose files were copied at different times.
-const TORN: [i32; 4] = [73, 74, 76, WENT_BACK];
+const TORN: [i32; 4] = [73, 74, 76, ROLLED_BACK];
 
 /// A copy of a directory.
 #[derive(Clone, Debug)]
@@ -38,7 +38,12 @@ pub struct OldCopy {
 }
 
 impl OldCopy {
-    async fn copy(&mut self, field: &mut Battlefield, id: u64, torn: bool) -> anyhow::Result<Option<Copy>> {
+    async fn copy(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        id: u64,
+        torn: bool,
+    ) -> anyhow::Result<Option<Copy>> {
         self.copies.remove(&id);
         let own = field.cluster.member(id).data_dir();
         let copy = place(field, id);
@@ -54,7 +59,7 @@ impl OldCopy {
     }
 }
 
-fn place(field: &Battlefield, id: u64) -> PathBuf {
+fn place(field: &ClusterUnderTest, id: u64) -> PathBuf {
     field.cluster.folder().join(format!("copy-{id}"))
 }
 
@@ -73,7 +78,11 @@ impl Fault for OldCopy {
         Duration::ZERO..=Duration::from_secs(4)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let again = rng.random_bool(0.5);
         let torn = rng.random_bool(0.5);
         let id = match victim(field, rng, NAME).await? {
@@ -86,7 +95,7 @@ impl Fault for OldCopy {
             Some(copy) => Some(copy),
             None => self.copy(field, id, torn).await?,
         };
-        let skip = |field: &mut Battlefield, why: &str| {
+        let skip = |field: &mut ClusterUnderTest, why: &str| {
             field.release(NAME);
             Ok(Injection::Skipped(format!("member {id} {why}")))
         };
@@ -101,7 +110,7 @@ impl Fault for OldCopy {
         let aside = own.with_file_name("data-aside");
         fs::rename(&own, &aside).with_context(|| format!("moving {} away", own.display()))?;
         copy_folder(&place(field, id), &own)?;
-        let allowed = if copy.torn { &TORN[..] } else { &[WENT_BACK] };
+        let allowed = if copy.torn { &TORN[..] } else { &[ROLLED_BACK] };
         let start = start_refused(field, id, allowed).await?;
         fs::remove_dir_all(&own).with_context(|| format!("removing {}", own.display()))?;
         fs::rename(&aside, &own).with_context(|| format!("restoring {}", own.display()))?;
@@ -110,7 +119,7 @@ impl Fault for OldCopy {
         Ok(Injection::Installed(format!("member {id} on a copy from {age}, {kind}: {start:?}")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.down.take() {
             field.cluster.member_mut(id).start()?;
         }

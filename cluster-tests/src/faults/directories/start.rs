@@ -8,11 +8,11 @@ use coffer_client::UpdateOptions;
 use coffer_proto::v1::{MemberState, RaftRole};
 use tokio::time::Instant;
 
-use super::super::Battlefield;
+use super::super::ClusterUnderTest;
 use super::super::calls::operator;
 
 /// The exit status of a member whose peers remember later entries.
-pub(super) const WENT_BACK: i32 = 78;
+pub(super) const ROLLED_BACK: i32 = 78;
 
 /// How long a start is observed: the member gets its key, opens its log and contacts its peers, within a second or two
 /// on an idle machine.
@@ -35,7 +35,11 @@ pub(super) enum Start {
 
 /// Writes until the peers of member `id` know that it has acknowledged log entries beyond `index`. Returns whether they
 /// do.
-pub(super) async fn acknowledged_beyond(field: &Battlefield, id: u64, index: u64) -> anyhow::Result<bool> {
+pub(super) async fn acknowledged_beyond(
+    field: &ClusterUnderTest,
+    id: u64,
+    index: u64,
+) -> anyhow::Result<bool> {
     let client = operator(field)?;
     let collection = client.database("chaos_directories").collection("c");
     let options = UpdateOptions::upsert();
@@ -72,7 +76,7 @@ pub(super) async fn acknowledged_beyond(field: &Battlefield, id: u64, index: u64
 /// # Errors
 /// If it serves, or exits with another status than those in `allowed`.
 pub(super) async fn start_refused(
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     id: u64,
     allowed: &[i32],
 ) -> anyhow::Result<Start> {

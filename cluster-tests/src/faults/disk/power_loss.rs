@@ -8,7 +8,7 @@ use futures::future::join_all;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::victim::{choose, obstacle};
 use crate::member::Member;
 
@@ -39,7 +39,11 @@ impl Fault for PowerLoss {
         HOLD
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Some(obstacle) = obstacle(field) {
             return Ok(obstacle);
         }
@@ -51,7 +55,7 @@ impl Fault for PowerLoss {
         Ok(Injection::Installed(format!("member {victim}: {lost}")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         match self.victim.take() {
             Some(victim) if !field.cluster.member_mut(victim).is_running() => {
                 field.cluster.member_mut(victim).start()
@@ -75,7 +79,11 @@ impl Fault for PowerLossOfAll {
         HOLD
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Some(obstacle) = obstacle(field) {
             return Ok(obstacle);
         }
@@ -100,7 +108,7 @@ impl Fault for PowerLossOfAll {
         Ok(Injection::Installed(lost.join("; ")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         field.cluster.start_all()
     }
 }

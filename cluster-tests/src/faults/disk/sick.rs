@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::victim::{choose, obstacle, recover};
 
 /// Expected log messages for a failing disk.
@@ -87,7 +87,11 @@ impl Fault for SickDisk {
         Duration::from_secs(1)..=Duration::from_secs(6)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Some(obstacle) = obstacle(field) {
             return Ok(obstacle);
         }
@@ -101,7 +105,7 @@ impl Fault for SickDisk {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         let Some(victim) = self.victim.take() else { return Ok(()) };
         // A member that was only slow goes on, so that elections in such a run are its own.
         if self.command == SLOW_SYNC && field.cluster.member(victim).chaos("disk heal").await.is_ok() {

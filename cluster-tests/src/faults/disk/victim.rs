@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Injection};
+use super::super::{ClusterUnderTest, Injection};
 use crate::cluster::Cluster;
 
 /// The exit statuses for disk failures: the Raft log or a database failed; a boot file could not be read or written
@@ -19,7 +19,7 @@ const DISK_FAILED: [i32; 2] = [74, 73];
 const ENDING: Duration = Duration::from_secs(20);
 
 /// Why no fault is possible now, if so.
-pub(super) fn obstacle(field: &mut Battlefield) -> Option<Injection> {
+pub(super) fn obstacle(field: &mut ClusterUnderTest) -> Option<Injection> {
     let why = if !field.cluster.is_chaos_build() {
         "cofferd is not a chaos build: run `make chaos`, and use the programs in bin/chaos".to_owned()
     } else if !field.may_start() {
@@ -33,7 +33,7 @@ pub(super) fn obstacle(field: &mut Battlefield) -> Option<Injection> {
 }
 
 /// A member that serves: the leader or a follower with equal probability.
-pub(super) async fn choose(field: &mut Battlefield, rng: &mut ChaCha8Rng) -> Option<u64> {
+pub(super) async fn choose(field: &mut ClusterUnderTest, rng: &mut ChaCha8Rng) -> Option<u64> {
     let mut leaders = Vec::new();
     let mut followers = Vec::new();
     let wants_leader = rng.random_bool(0.5);

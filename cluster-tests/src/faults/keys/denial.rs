@@ -11,7 +11,7 @@ use coffer_proto::v1::MemberState;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::tenants::is_spared;
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::mirror::mirror;
 use crate::cluster::Cluster;
 use crate::supervisor::REVOKED;
@@ -90,7 +90,7 @@ impl Denial {
     }
 
     /// Revokes access, and restores it before that can be confirmed.
-    async fn a_moment(&mut self, field: &mut Battlefield) -> anyhow::Result<Injection> {
+    async fn a_moment(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<Injection> {
         let running = field.free();
         let since = Instant::now();
         self.take(&field.cluster)?;
@@ -116,7 +116,7 @@ impl Denial {
     }
 
     /// Revokes access until all members have stopped; their supervisor restarts each, which is then sealed.
-    async fn for_good(&mut self, field: &mut Battlefield) -> anyhow::Result<Injection> {
+    async fn for_good(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<Injection> {
         if !field.hold_everybody(self.name()) {
             return Ok(Injection::Skipped("a fault is using members".into()));
         }
@@ -146,7 +146,7 @@ impl Denial {
 }
 
 /// Whether this member has exited, which must be because of the key; it is then restarted.
-async fn ended_revoked(field: &mut Battlefield, id: u64) -> anyhow::Result<bool> {
+async fn ended_revoked(field: &mut ClusterUnderTest, id: u64) -> anyhow::Result<bool> {
     let member = field.cluster.member_mut(id);
     if member.is_running() {
         return Ok(false);
@@ -161,7 +161,7 @@ async fn ended_revoked(field: &mut Battlefield, id: u64) -> anyhow::Result<bool>
     Ok(true)
 }
 
-async fn not_serving(field: &Battlefield) -> Option<u64> {
+async fn not_serving(field: &ClusterUnderTest) -> Option<u64> {
     for member in field.cluster.members() {
         let serves = member.status().await.is_ok_and(|status| status.state() == MemberState::Serving);
         if !serves {
@@ -199,7 +199,11 @@ impl Fault for Denial {
         if self.long { Duration::ZERO..=Duration::from_secs(3) } else { Duration::ZERO..=Duration::ZERO }
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if field.holds_everybody() {
             return Ok(Injection::Skipped("a fault is using all members".into()));
         }
@@ -214,7 +218,7 @@ impl Fault for Denial {
         done
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         self.give_back(&field.cluster)?;
         field.release(self.name());
         Ok(())

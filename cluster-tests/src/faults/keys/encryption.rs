@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
 use super::super::calls::{answered, operator};
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 
 /// How long enabling it may make no progress. All of it takes up to six copies of the data, which grows with the run.
 const STALLED: Duration = Duration::from_secs(120);
@@ -55,7 +55,11 @@ impl Fault for EncryptionOff {
         }
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if !field.is_whole() || !field.may_start() {
             return Ok(Injection::Skipped("a member is down or in use, or would stay sealed".into()));
         }
@@ -73,7 +77,7 @@ impl Fault for EncryptionOff {
         })
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         let keys = operator(field)?.key_admin();
         let mut by = Instant::now() + STALLED;
         let mut stages = BTreeSet::new();
@@ -107,7 +111,7 @@ impl Fault for EncryptionOff {
 }
 
 /// Why encryption is not enabled everywhere; `None` if it is.
-async fn unsealed(field: &Battlefield, keys: &coffer_client::KeyAdmin) -> Option<String> {
+async fn unsealed(field: &ClusterUnderTest, keys: &coffer_client::KeyAdmin) -> Option<String> {
     for member in field.cluster.members() {
         match (member.status().await, member.keys().await) {
             (Ok(status), _) if status.state() != MemberState::Serving => {

@@ -10,7 +10,7 @@ use coffer_keyring::kms::local::LocalFault;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::tenants::is_spared;
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::mirror::mirror;
 use super::settings::settings;
 
@@ -63,7 +63,7 @@ impl RegionFault {
     }
 
     /// The Regions to affect now: the home Region is a setting of the replica set.
-    async fn regions(&self, field: &mut Battlefield) -> anyhow::Result<Vec<Region>> {
+    async fn regions(&self, field: &mut ClusterUnderTest) -> anyhow::Result<Vec<Region>> {
         let mut regions: Vec<Region> =
             field.cluster.kms().admin().list()?.into_iter().map(|key| key.arn.region().clone()).collect();
         regions.sort();
@@ -96,7 +96,11 @@ impl Fault for RegionFault {
         Duration::from_secs(2)..=Duration::from_secs(12)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if field.holds_everybody() {
             return Ok(Injection::Skipped("a fault is using all members".into()));
         }
@@ -129,7 +133,7 @@ impl Fault for RegionFault {
         Ok(installed)
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         for region in self.regions.drain(..) {
             field.cluster.kms().admin().restore(&region)?;
         }

@@ -10,7 +10,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::calls::{answered, called, operator};
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::settings::settings;
 
 /// What is changed.
@@ -70,7 +70,11 @@ impl Fault for Rotation {
         Duration::ZERO..=Duration::ZERO
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let client = operator(field)?;
         let keys = client.key_admin();
         Ok(match self.0 {
@@ -131,7 +135,7 @@ impl Fault for Rotation {
         })
     }
 
-    async fn lift(&mut self, _field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, _field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         Ok(())
     }
 }
@@ -149,7 +153,7 @@ fn names(regions: &[Region]) -> Vec<String> {
 }
 
 /// A new key with a replica in each of these Regions, home Region first.
-fn new_key(field: &Battlefield, regions: &[Region]) -> anyhow::Result<KeyName> {
+fn new_key(field: &ClusterUnderTest, regions: &[Region]) -> anyhow::Result<KeyName> {
     let admin = field.cluster.kms().admin();
     let cmk = admin.create(&regions[0], true)?;
     for region in &regions[1..] {

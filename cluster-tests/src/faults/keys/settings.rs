@@ -6,7 +6,7 @@ use anyhow::Context;
 use coffer_client::ClientOptions;
 use coffer_keyring::kms::{KeyName, Region};
 
-use super::super::Battlefield;
+use super::super::ClusterUnderTest;
 
 /// The timeout for one member.
 const CALL: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ pub(super) struct Settings {
 ///
 /// # Errors
 /// If an answer is invalid.
-pub(super) async fn settings(field: &Battlefield) -> anyhow::Result<Option<Settings>> {
+pub(super) async fn settings(field: &ClusterUnderTest) -> anyhow::Result<Option<Settings>> {
     let mut newest = None;
     for member in field.cluster.members() {
         let client = member.client_with(ClientOptions { deadline: CALL, ..ClientOptions::default() })?;

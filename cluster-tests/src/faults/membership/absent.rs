@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::calls::operator;
-use super::super::{Battlefield, Fault, Injection, leader};
+use super::super::{ClusterUnderTest, Fault, Injection, leader};
 use super::change::{add_learner, retire, unfit};
 use crate::wait::POLL;
 use crate::workloads::COMMAND_NOT_SUPPORTED;
@@ -61,7 +61,11 @@ impl Fault for StartWithout {
         Duration::from_secs(1)..=Duration::from_secs(3)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Some(why) = unfit(field).await? {
             return Ok(Injection::Skipped(why));
         }
@@ -107,7 +111,7 @@ impl Fault for StartWithout {
         Ok(Injection::Unknown(format!("member {successor} has committed nothing without member {absent}")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         match self.absent.take() {
             Some(id) if self.is_learner => drop(retire(field, id).await?),
             Some(id) => field.cluster.member_mut(id).start()?,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::change::{bring_in, retire, unfit};
 
 const NAME: &str = "member-add-remove";
@@ -31,7 +31,11 @@ impl Fault for AddRemove {
         Duration::from_secs(2)..=Duration::from_secs(10)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Some(why) = unfit(field).await? {
             return Ok(Injection::Skipped(why));
         }
@@ -46,7 +50,7 @@ impl Fault for AddRemove {
         Ok(injection)
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.id.take() {
             retire(field, id).await?;
         }

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
 use super::super::calls::{answered, operator};
-use super::super::{Battlefield, Injection};
+use super::super::{ClusterUnderTest, Injection};
 
 /// Timeout for a new member to answer, and for each step of its progress.
 const ARRIVES: Duration = Duration::from_secs(12);
@@ -29,7 +29,7 @@ const LEAVES: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Why no member can be added, removed, or stopped now.
-pub(super) async fn unfit(field: &mut Battlefield) -> anyhow::Result<Option<String>> {
+pub(super) async fn unfit(field: &mut ClusterUnderTest) -> anyhow::Result<Option<String>> {
     retire_leavers(field).await?;
     Ok(if !field.is_whole() {
         Some("a member is down or in use by a fault".into())
@@ -42,7 +42,7 @@ pub(super) async fn unfit(field: &mut Battlefield) -> anyhow::Result<Option<Stri
 
 /// A member that can be stopped without losing the majority, or the reason if there is none. `fault` reserves it.
 pub(in super::super) async fn victim(
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     rng: &mut ChaCha8Rng,
     fault: &'static str,
 ) -> anyhow::Result<Result<u64, String>> {
@@ -62,7 +62,10 @@ pub(in super::super) async fn victim(
 }
 
 /// Starts a member under a new id and adds it as a learner. If that fails, it has been or will be removed.
-pub(super) async fn add_learner(field: &mut Battlefield, id: u64) -> anyhow::Result<Result<(), Injection>> {
+pub(super) async fn add_learner(
+    field: &mut ClusterUnderTest,
+    id: u64,
+) -> anyhow::Result<Result<(), Injection>> {
     field.cluster.new_member(id)?.start()?;
     let by = Instant::now() + ARRIVES;
     while let Err(error) = field.cluster.member(id).status().await {
@@ -83,7 +86,7 @@ pub(super) async fn add_learner(field: &mut Battlefield, id: u64) -> anyhow::Res
 
 /// Starts a member under a new id and makes it a voter. If the result isn't [`Injection::Installed`], it has been or
 /// will be removed.
-pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result<Injection> {
+pub(super) async fn bring_in(field: &mut ClusterUnderTest, id: u64) -> anyhow::Result<Injection> {
     if let Err(injection) = add_learner(field, id).await? {
         return Ok(injection);
     }
@@ -114,7 +117,7 @@ pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result
 }
 
 /// Removes a member, and ends it. If that fails now, it is retried later. Returns whether it is removed.
-pub(super) async fn retire(field: &mut Battlefield, id: u64) -> anyhow::Result<bool> {
+pub(super) async fn retire(field: &mut ClusterUnderTest, id: u64) -> anyhow::Result<bool> {
     let admin = operator(field)?.admin();
     let by = Instant::now() + LEAVES;
     loop {
@@ -139,7 +142,7 @@ pub(super) async fn retire(field: &mut Battlefield, id: u64) -> anyhow::Result<b
 ///
 /// # Errors
 /// If the driver rejects its options.
-pub(in super::super) async fn retire_leavers(field: &mut Battlefield) -> anyhow::Result<Vec<u64>> {
+pub(in super::super) async fn retire_leavers(field: &mut ClusterUnderTest) -> anyhow::Result<Vec<u64>> {
     for id in field.leavers() {
         if !retire(field, id).await? {
             break;

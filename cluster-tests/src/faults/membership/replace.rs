@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::change::{bring_in, retire, unfit};
 
 /// A new member joins, and a random voter, possibly the leader, is permanently removed.
@@ -28,7 +28,11 @@ impl Fault for Replace {
         Duration::ZERO..=Duration::ZERO
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Some(why) = unfit(field).await? {
             return Ok(Injection::Skipped(why));
         }
@@ -44,7 +48,7 @@ impl Fault for Replace {
         })
     }
 
-    async fn lift(&mut self, _field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, _field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         Ok(())
     }
 }

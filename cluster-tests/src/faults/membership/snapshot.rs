@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
 use super::super::calls::operator;
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 use super::change::victim;
 
 const NAME: &str = "snapshot-forced";
@@ -52,7 +52,11 @@ impl Fault for Snapshot {
         Duration::ZERO..=Duration::from_secs(2)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let victim = match victim(field, rng, NAME).await? {
             Ok(id) => id,
             Err(why) => return Ok(Injection::Skipped(why)),
@@ -88,7 +92,7 @@ impl Fault for Snapshot {
         )))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.away.take() {
             field.cluster.member_mut(id).start()?;
         }
@@ -113,7 +117,7 @@ async fn write(client: &Client, id: i64, rng: &mut ChaCha8Rng) -> coffer_client:
 
 /// The lowest index up to which all reachable members have purged their logs: any of them may lead when the member
 /// returns.
-async fn purged_index(field: &Battlefield) -> u64 {
+async fn purged_index(field: &ClusterUnderTest) -> u64 {
     let mut least = None;
     for member in field.cluster.members() {
         if let Ok(status) = member.status().await {

@@ -9,7 +9,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::calls::{called, operator};
-use super::super::{Battlefield, Fault, Injection};
+use super::super::{ClusterUnderTest, Fault, Injection};
 
 /// Transfers leadership to a random follower that serves.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +29,11 @@ impl Fault for Transfer {
         Duration::ZERO..=Duration::ZERO
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let mut followers = Vec::new();
         for id in field.free() {
             let Ok(status) = field.cluster.member(id).status().await else { continue };
@@ -45,7 +49,7 @@ impl Fault for Transfer {
         Ok(called(answer, |leader| format!("member {leader} is the leader")))
     }
 
-    async fn lift(&mut self, _field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, _field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         Ok(())
     }
 }

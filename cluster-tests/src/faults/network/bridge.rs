@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "network-bridge";
 
@@ -28,7 +28,11 @@ impl Fault for NetworkBridge {
         Duration::from_millis(2000)..=Duration::from_millis(8000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let ids = match super::take_all(field, rng, NAME, "with three members, this equals network-cut") {
             Ok(ids) => ids,
             Err(skipped) => return Ok(skipped),
@@ -40,7 +44,7 @@ impl Fault for NetworkBridge {
         Ok(Injection::Installed(format!("only member {bridge} reaches both {left:?} and {right:?}")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::reopen(field, NAME)
     }
 }

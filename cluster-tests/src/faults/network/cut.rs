@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "network-cut";
 
@@ -28,7 +28,11 @@ impl Fault for NetworkCut {
         Duration::from_millis(1000)..=Duration::from_millis(8000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         match super::take_pair(field, rng, NAME) {
             Err(skipped) => Ok(skipped),
             Ok((one, other)) => {
@@ -38,7 +42,7 @@ impl Fault for NetworkCut {
         }
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::reopen(field, NAME)
     }
 }

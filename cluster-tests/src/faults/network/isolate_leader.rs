@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection, NetworkPart, leader};
+use crate::faults::{ClusterUnderTest, Fault, Injection, NetworkPart, leader};
 
 const NAME: &str = "network-isolate-leader";
 
@@ -28,7 +28,11 @@ impl Fault for NetworkIsolateLeader {
         Duration::from_millis(2000)..=Duration::from_millis(8000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Err(skipped) = super::take(field, NetworkPart::Passage, NAME) {
             return Ok(skipped);
         }
@@ -44,7 +48,7 @@ impl Fault for NetworkIsolateLeader {
         Ok(Injection::Installed(format!("the leader, member {leader}, is disconnected")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::reopen(field, NAME)
     }
 }

@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection, NetworkPart};
+use crate::faults::{ClusterUnderTest, Fault, Injection, NetworkPart};
 
 const NAME: &str = "network-isolate-minority";
 
@@ -30,7 +30,11 @@ impl Fault for NetworkIsolateMinority {
         Duration::from_millis(1000)..=Duration::from_millis(8000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if let Err(skipped) = super::take(field, NetworkPart::Passage, NAME) {
             return Ok(skipped);
         }
@@ -52,7 +56,7 @@ impl Fault for NetworkIsolateMinority {
         Ok(Injection::Installed(format!("members {minority:?} are disconnected")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::reopen(field, NAME)
     }
 }

@@ -26,7 +26,7 @@ pub use slow::NetworkSlow;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 
-use super::{Battlefield, Fault, Injection, NetworkPart};
+use super::{ClusterUnderTest, Fault, Injection, NetworkPart};
 use crate::network::{LinkState, Network};
 
 /// A fresh one of each.
@@ -46,7 +46,7 @@ pub fn network_faults() -> Vec<Box<dyn Fault>> {
 }
 
 /// Reserves one part of the network for `fault`. The error contains the reason if that fails.
-fn take(field: &mut Battlefield, part: NetworkPart, fault: &'static str) -> Result<(), Injection> {
+fn take(field: &mut ClusterUnderTest, part: NetworkPart, fault: &'static str) -> Result<(), Injection> {
     if field.cluster.network().is_none() {
         return Err(Injection::Skipped("this replica set has no proxies between its members".to_owned()));
     }
@@ -57,14 +57,14 @@ fn take(field: &mut Battlefield, part: NetworkPart, fault: &'static str) -> Resu
 }
 
 /// The network of a battlefield after a successful [`take`].
-fn network(field: &Battlefield) -> anyhow::Result<&Network> {
+fn network(field: &ClusterUnderTest) -> anyhow::Result<&Network> {
     field.cluster.network().ok_or_else(|| anyhow::anyhow!("the network no longer exists"))
 }
 
 /// Reserves the links' state, selects two members, and reserves the second one: without the first, it may not count for
 /// a majority.
 fn take_pair(
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     rng: &mut ChaCha8Rng,
     fault: &'static str,
 ) -> Result<(u64, u64), Injection> {
@@ -83,7 +83,7 @@ fn take_pair(
 /// Reserves the links' state and all members, at least four, and returns these in random order. `with_fewer`: what the
 /// fault would be with three.
 fn take_all(
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     rng: &mut ChaCha8Rng,
     fault: &'static str,
     with_fewer: &str,
@@ -102,7 +102,7 @@ fn take_all(
 }
 
 /// Opens all links and releases the reservations of `fault`.
-fn reopen(field: &mut Battlefield, fault: &'static str) -> anyhow::Result<()> {
+fn reopen(field: &mut ClusterUnderTest, fault: &'static str) -> anyhow::Result<()> {
     network(field)?.reopen();
     field.release(fault);
     Ok(())
@@ -110,7 +110,7 @@ fn reopen(field: &mut Battlefield, fault: &'static str) -> anyhow::Result<()> {
 
 /// Sets the quality of the links of one member, or of all.
 fn set_quality(
-    field: &mut Battlefield,
+    field: &mut ClusterUnderTest,
     rng: &mut ChaCha8Rng,
     fault: &'static str,
     quality: LinkState,
@@ -127,7 +127,7 @@ fn set_quality(
 }
 
 /// Reverts [`set_quality`].
-fn clear_quality(field: &mut Battlefield, fault: &'static str) -> anyhow::Result<()> {
+fn clear_quality(field: &mut ClusterUnderTest, fault: &'static str) -> anyhow::Result<()> {
     network(field)?.clear();
     field.release(fault);
     Ok(())

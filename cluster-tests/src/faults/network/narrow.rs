@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 use crate::network::LinkState;
 
 const NAME: &str = "network-narrow";
@@ -30,12 +30,16 @@ impl Fault for NetworkNarrow {
         Duration::from_millis(2000)..=Duration::from_millis(10000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let bytes = 1024 * rng.random_range(32..=512);
         super::set_quality(field, rng, NAME, LinkState::narrow(bytes))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::clear_quality(field, NAME)
     }
 }

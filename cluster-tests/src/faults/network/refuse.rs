@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 use crate::network::Passage;
 
 const NAME: &str = "network-refuse";
@@ -29,7 +29,11 @@ impl Fault for NetworkRefuse {
         Duration::from_millis(500)..=Duration::from_millis(5000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         match super::take_pair(field, rng, NAME) {
             Err(skipped) => Ok(skipped),
             Ok((one, other)) => {
@@ -41,7 +45,7 @@ impl Fault for NetworkRefuse {
         }
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::reopen(field, NAME)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "network-ring";
 
@@ -28,7 +28,11 @@ impl Fault for NetworkRing {
         Duration::from_millis(2000)..=Duration::from_millis(8000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let ids = match super::take_all(field, rng, NAME, "in a ring of three, all members reach each other")
         {
             Ok(ids) => ids,
@@ -46,7 +50,7 @@ impl Fault for NetworkRing {
         Ok(Injection::Installed(format!("each of {ids:?} reaches only the previous and the next one")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::reopen(field, NAME)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "process-kill";
 
@@ -30,7 +30,11 @@ impl Fault for ProcessKill {
         Duration::from_millis(0)..=Duration::from_millis(5000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let Some(id) = super::hold_one(field, rng, NAME) else {
             return Ok(super::nobody());
         };
@@ -39,7 +43,7 @@ impl Fault for ProcessKill {
         Ok(Injection::Installed(format!("member {id} was killed")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::start(field, self.victim.take())?;
         field.release(NAME);
         Ok(())

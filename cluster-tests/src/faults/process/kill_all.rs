@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "process-kill-all";
 
@@ -30,7 +30,11 @@ impl Fault for ProcessKillAll {
         Duration::from_millis(0)..=Duration::from_millis(2000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if !super::hold_all(field, NAME) {
             return Ok(super::not_all());
         }
@@ -39,7 +43,7 @@ impl Fault for ProcessKillAll {
         Ok(Injection::Installed(format!("members {:?} were killed at once", self.victims)))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::start(field, std::mem::take(&mut self.victims))?;
         field.release(NAME);
         Ok(())

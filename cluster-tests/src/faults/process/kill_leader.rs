@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection, leader};
+use crate::faults::{ClusterUnderTest, Fault, Injection, leader};
 
 const NAME: &str = "process-kill-leader";
 
@@ -30,7 +30,11 @@ impl Fault for ProcessKillLeader {
         Duration::from_millis(0)..=Duration::from_millis(5000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, _: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        _: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let leader = leader(field).await.filter(|id| field.may_start() && field.may_fall().contains(id));
         let Some(id) = leader.filter(|id| field.hold(*id, NAME)) else {
             return Ok(Injection::Skipped("no leader is available that can go down".to_owned()));
@@ -40,7 +44,7 @@ impl Fault for ProcessKillLeader {
         Ok(Injection::Installed(format!("the leader, member {id}, was killed")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::start(field, self.victim.take())?;
         field.release(NAME);
         Ok(())

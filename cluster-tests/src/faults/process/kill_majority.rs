@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 const NAME: &str = "process-kill-majority";
 
@@ -31,7 +31,11 @@ impl Fault for ProcessKillMajority {
         Duration::from_millis(500)..=Duration::from_millis(4000)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if !super::hold_all(field, NAME) {
             return Ok(super::not_all());
         }
@@ -48,7 +52,7 @@ impl Fault for ProcessKillMajority {
         Ok(Injection::Installed(format!("members {:?} of {running:?} were killed at once", self.victims)))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::start(field, std::mem::take(&mut self.victims))?;
         field.release(NAME);
         Ok(())

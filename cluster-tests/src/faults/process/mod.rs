@@ -19,7 +19,7 @@ pub use stop_all::ProcessStopAll;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::{Battlefield, Fault, Injection};
+use super::{ClusterUnderTest, Fault, Injection};
 
 /// A fresh one of each.
 pub fn process_faults() -> Vec<Box<dyn Fault>> {
@@ -36,12 +36,12 @@ pub fn process_faults() -> Vec<Box<dyn Fault>> {
 }
 
 /// Reserves all members, if they may be restarted.
-fn hold_all(field: &mut Battlefield, fault: &'static str) -> bool {
+fn hold_all(field: &mut ClusterUnderTest, fault: &'static str) -> bool {
     field.may_start() && field.hold_everybody(fault)
 }
 
 /// Selects a member that may stop and be restarted, and reserves it.
-fn hold_one(field: &mut Battlefield, rng: &mut ChaCha8Rng, fault: &'static str) -> Option<u64> {
+fn hold_one(field: &mut ClusterUnderTest, rng: &mut ChaCha8Rng, fault: &'static str) -> Option<u64> {
     if !field.may_start() {
         return None;
     }
@@ -50,13 +50,13 @@ fn hold_one(field: &mut Battlefield, rng: &mut ChaCha8Rng, fault: &'static str) 
 }
 
 /// The members whose processes run.
-fn running(field: &mut Battlefield) -> Vec<u64> {
+fn running(field: &mut ClusterUnderTest) -> Vec<u64> {
     let members = field.cluster.members_mut().iter_mut();
     members.filter_map(|member| member.is_running().then(|| member.id())).collect()
 }
 
 /// Restarts members that a fault stopped, unless they already run.
-fn start(field: &mut Battlefield, ids: impl IntoIterator<Item = u64>) -> anyhow::Result<()> {
+fn start(field: &mut ClusterUnderTest, ids: impl IntoIterator<Item = u64>) -> anyhow::Result<()> {
     for id in ids {
         let member = field.cluster.member_mut(id);
         if !member.is_running() {

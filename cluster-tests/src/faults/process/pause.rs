@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::faults::{Battlefield, Fault, Injection};
+use crate::faults::{ClusterUnderTest, Fault, Injection};
 
 /// For how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,11 @@ impl Fault for ProcessPause {
         Duration::from_millis(millis.0)..=Duration::from_millis(millis.1)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         let victim = match self.length {
             // A majority never lacks it for long.
             Length::Short => field.free().choose(rng).copied().filter(|id| field.hold(*id, self.name())),
@@ -75,7 +79,7 @@ impl Fault for ProcessPause {
         Ok(Injection::Installed(format!("member {id} was paused")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         if let Some(id) = self.victim.take() {
             field.cluster.member_mut(id).thaw()?;
         }

@@ -8,7 +8,7 @@ use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
-use crate::faults::{Battlefield, Fault, Injection, serves};
+use crate::faults::{ClusterUnderTest, Fault, Injection, serves};
 
 /// The total time limit: a fault is installed within half a minute.
 const LIMIT: Duration = Duration::from_secs(25);
@@ -38,7 +38,11 @@ impl Fault for ProcessRollingRestart {
         Duration::from_millis(0)..=Duration::from_millis(0)
     }
 
-    async fn install(&mut self, field: &mut Battlefield, rng: &mut ChaCha8Rng) -> anyhow::Result<Injection> {
+    async fn install(
+        &mut self,
+        field: &mut ClusterUnderTest,
+        rng: &mut ChaCha8Rng,
+    ) -> anyhow::Result<Injection> {
         if !super::hold_all(field, NAME) {
             return Ok(super::not_all());
         }
@@ -66,7 +70,7 @@ impl Fault for ProcessRollingRestart {
         Ok(Injection::Installed(format!("members {restarted:?} were restarted in this order")))
     }
 
-    async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
+    async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
         super::start(field, std::mem::take(&mut self.victims))?;
         field.release(NAME);
         Ok(())

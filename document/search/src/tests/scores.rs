@@ -31,10 +31,10 @@ fn scores_are_those_of_bm25() {
         let mut expected = vec![0.0; texts.len()];
         for word in query.split(' ') {
             let having = texts.iter().filter(|words| words.contains(&word)).count() as f64;
-            let rarity = (1.0 + (all - having + 0.5) / (having + 0.5)).ln();
+            let idf = (1.0 + (all - having + 0.5) / (having + 0.5)).ln();
             for (score, words) in expected.iter_mut().zip(&texts) {
                 let times = words.iter().filter(|own| **own == word).count() as f64;
-                *score += rarity * times / (times + 1.2 * (0.25 + 0.75 * words.len() as f64 / average));
+                *score += idf * times / (times + 1.2 * (0.25 + 0.75 * words.len() as f64 / average));
             }
         }
         let found = index.search(&text(&query));

@@ -41,7 +41,7 @@ impl Bm25 {
     }
 
     /// The inverse document frequency of a term that so many documents have.
-    pub fn rarity(&self, documents: u64) -> f32 {
+    pub fn idf(&self, documents: u64) -> f32 {
         let having = documents as f64;
         (1.0 + (self.documents.saturating_sub(documents) as f64 + 0.5) / (having + 0.5)).ln() as f32
     }

@@ -49,8 +49,8 @@ pub struct Phrase<'s> {
 
 impl<'s> Phrase<'s> {
     pub fn new(store: &'s dyn Store, words: Vec<Word<'s>>, slop: u32, bm25: Rc<Bm25>, boost: f32) -> Self {
-        let rarity: f64 = words.iter().map(|word| f64::from(bm25.rarity(word.cursor.length))).sum();
-        let weight = boost * rarity as f32;
+        let idf: f64 = words.iter().map(|word| f64::from(bm25.idf(word.cursor.length))).sum();
+        let weight = boost * idf as f32;
         Self { store, words, slop: slop.into(), bm25, weight, number: 0, score: 0.0, pace: Pace::default() }
     }
 

@@ -234,7 +234,7 @@ impl<'s> Planner<'s> {
         fuzzy: Option<Fuzzy>,
     ) -> Result<Alternatives<'s>> {
         let scorer = |cursor: Cursor<'s>, boost: f32, documents| -> Boxed<'s> {
-            Box::new(Term { cursor, bm25: field.bm25.clone(), weight: boost * field.bm25.rarity(documents) })
+            Box::new(Term { cursor, bm25: field.bm25.clone(), weight: boost * field.bm25.idf(documents) })
         };
         let Some(fuzzy) = fuzzy else {
             let cursor = self.cursor(field, word.as_bytes())?;

@@ -27,7 +27,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// How long a probe waits for new credentials if there are valid ones: enough for STS and instance metadata, and short
 /// enough to still assume a role.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Cached credentials are renewed this long before they expire: the maximum duration of a request, plus two probes.
 const AHEAD: Duration = Duration::from_secs(120);
@@ -143,7 +143,7 @@ impl OwnCredentials {
         }
         let answer = self.ask(transport, region);
         let Some(held) = self.last() else { return wait(answer).await };
-        match timeout(PATIENCE, wait(answer)).await {
+        match timeout(TIMEOUT, wait(answer)).await {
             Ok(renewed) => renewed,
             Err(_) => {
                 let state = self.state();
@@ -201,7 +201,7 @@ impl OwnCredentials {
         if let Some(answer) = state.asking.get(&about) {
             return answer.clone();
         }
-        let (tell, answer) = watch::channel(None);
+        let (notify, answer) = watch::channel(None);
         state.asking.insert(about.clone(), answer.clone());
         drop(state);
         let base = self.base.clone();
@@ -219,7 +219,7 @@ impl OwnCredentials {
             };
             let result = asked.end(found);
             // The caller may have stopped waiting.
-            let _ = tell.send(Some(result));
+            let _ = notify.send(Some(result));
         });
         answer
     }

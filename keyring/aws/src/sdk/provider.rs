@@ -105,7 +105,7 @@ impl AwsKms {
     /// Reads the key's state if the error depends on it. AWS returns `DisabledException` for keys that are being
     /// deleted too ("Key states of AWS KMS keys" in the Developer Guide).
     async fn explain(&self, region: &Region, key: &KeyName, error: KmsError) -> KmsError {
-        if !error.is_told_by_state() {
+        if !error.depends_on_key_state() {
             return error;
         }
         match self.describe(region, key).await {

@@ -12,7 +12,7 @@ use aws_smithy_types::date_time::Format;
 use coffer_aws::{AssumeRole, AwsKms, AwsKmsConfig};
 use coffer_keyring::health::probe;
 use coffer_keyring::kms::{Kms, KmsErrorClass, Region};
-use coffer_verdict::{Event, Machine, Observation, Policy, Stance, WatchedKey};
+use coffer_verdict::{AccessState, Event, Machine, Observation, Policy, WatchedKey};
 
 use crate::server::{self, Answer, Request, Server, working_key};
 use crate::setup::{config, context, home, key, kms, wrap};
@@ -102,9 +102,9 @@ async fn what_sts_refuses_is_classed_by_its_code() {
 #[tokio::test]
 async fn a_valid_session_outlives_an_outage_of_sts() {
     let out = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&out);
+    let reported = Arc::clone(&out);
     let server = Server::start(move |before, request| match request.operation.as_str() {
-        "AssumeRole" if told.load(Ordering::Relaxed) => Answer::Close,
+        "AssumeRole" if reported.load(Ordering::Relaxed) => Answer::Close,
         "AssumeRole" => session(before, LATER),
         _ => encrypted(),
     });
@@ -205,9 +205,9 @@ fn in_seconds(seconds: u64) -> String {
 #[tokio::test]
 async fn a_session_is_renewed_before_it_ends_and_used_to_its_end_where_that_fails() {
     let out = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&out);
+    let reported = Arc::clone(&out);
     let server = Server::start(move |before, request| match request.operation.as_str() {
-        "AssumeRole" if told.load(Ordering::Relaxed) => Answer::Close,
+        "AssumeRole" if reported.load(Ordering::Relaxed) => Answer::Close,
         "AssumeRole" => session(before, &in_seconds(45)),
         _ => encrypted(),
     });
@@ -224,11 +224,11 @@ async fn a_session_is_renewed_before_it_ends_and_used_to_its_end_where_that_fail
 #[tokio::test]
 async fn an_ended_session_with_sts_out_is_an_outage_of_credentials() {
     let out = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&out);
+    let reported = Arc::clone(&out);
     let server = Server::start(move |before, request| match request.operation.as_str() {
-        "AssumeRole" if told.load(Ordering::Relaxed) => Answer::Close,
+        "AssumeRole" if reported.load(Ordering::Relaxed) => Answer::Close,
         "AssumeRole" => session(before, LATER),
-        _ if told.load(Ordering::Relaxed) => Answer::error(400, "ExpiredTokenException"),
+        _ if reported.load(Ordering::Relaxed) => Answer::error(400, "ExpiredTokenException"),
         _ => encrypted(),
     });
     let server = server.await;
@@ -299,7 +299,7 @@ async fn a_region_is_failed_over_to_with_one_endpoint_of_sts() {
             decision = machine.on(now, Event::Probed { seen, jitter: 0.0 });
         }
     }
-    assert_eq!((decision.stance, decision.active), (Stance::Degraded, away.clone()));
+    assert_eq!((decision.access_state, decision.active), (AccessState::Degraded, away.clone()));
     assert!(decision.denied.is_empty());
     let regions: Vec<_> = works.requests().iter().map(|request| request.signed().1).collect();
     assert!(regions.iter().all(|region| *region == "eu-west-1"), "KMS is asked where it is: {regions:?}");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::scene::{MULTI, SINGLE, away, home, key, secs};
-use crate::{Event, KeyStoreRule, Machine, Observation, Policy, Rounds, Stance, Step, outcome_help};
+use crate::{AccessState, Event, KeyStoreRule, Machine, Observation, Policy, Rounds, Step, outcome_help};
 use coffer_keyring::health::{ProbeOutcome, Verdict};
 use coffer_keyring::kms::KmsErrorClass::{Denied, Misconfigured, NoVerdict, Unreachable};
 use coffer_keyring::kms::{ErrorFacts, KeyState, KmsError, KmsErrorClass, Region};
@@ -143,13 +143,13 @@ fn runs(row: &Row, policy: Policy) -> Runs {
             decision = machine.on(now, Event::Probed { seen, jitter: 0.0 });
         }
     }
-    match decision.stance {
-        Stance::ShutDown(_) => {
-            assert_eq!(decision.tell.iter().any(|told| told.confirmed), row.fact, "{}", row.code);
+    match decision.access_state {
+        AccessState::ShutDown(_) => {
+            assert_eq!(decision.notify.iter().any(|reported| reported.confirmed), row.fact, "{}", row.code);
             Runs::Stops
         }
-        Stance::Degraded => Runs::Degraded,
-        Stance::Serve => Runs::On,
+        AccessState::Degraded => Runs::Degraded,
+        AccessState::Serve => Runs::On,
     }
 }
 
@@ -239,7 +239,7 @@ fn a_describe_key_that_is_denied_alone_is_an_alert() {
     let mut machine = Machine::new(Policy::default(), key(SINGLE, &[home()]), home(), secs(0), None);
     let seen = Observation::new(&outcome, KeyStoreRule::Refuse, secs(30));
     let decision = machine.on(secs(30), Event::Probed { seen, jitter: 0.0 });
-    assert_eq!(decision.stance, Stance::Serve);
+    assert_eq!(decision.access_state, AccessState::Serve);
     let kinds: Vec<_> = decision.alerts.iter().map(|alert| (alert.kind.name(), alert.help)).collect();
     assert_eq!(kinds, [("describe_denied", "CK0003")]);
 }

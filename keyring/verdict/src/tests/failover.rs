@@ -2,7 +2,7 @@
 
 use super::rules::{HOUR, single};
 use super::scene::{Answer, MULTI, Scene, away, far, home, key, secs};
-use crate::{AlertKind, ChangeRefused, Policy, Stance, Stop};
+use crate::{AccessState, AlertKind, ChangeRefused, Policy, Stop};
 use coffer_keyring::health::PROBE_LIMIT;
 
 #[test]
@@ -14,7 +14,7 @@ fn an_unreachable_home_sends_to_the_next_region_within_two_intervals() {
         let took = scene.run_until(HOUR, |scene| scene.last.active != home());
         assert!(took <= secs(60), "{took:?}");
         assert_eq!(scene.last.active, away(), "the next one in the order of the settings");
-        assert_eq!(scene.last.stance, Stance::Degraded);
+        assert_eq!(scene.last.access_state, AccessState::Degraded);
         assert_eq!(scene.alert(AlertKind::FailedOver), Some(&away()));
     }
 }
@@ -110,7 +110,7 @@ fn disabling_a_candidate_is_an_alert_and_no_more() {
     let mut scene = Scene::three();
     scene.set(&away(), Answer::Disabled);
     scene.run(HOUR);
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
     assert_eq!(scene.alert(AlertKind::ReplicaUnusable), Some(&away()));
     assert!(scene.last.denied.is_empty(), "nothing is pending");
     scene.set(&away(), Answer::Works);
@@ -142,7 +142,7 @@ fn an_unknown_caller_elsewhere_is_a_region_that_is_not_enabled() {
     scene.run(HOUR);
     let alerts: Vec<_> = scene.last.alerts.iter().map(|alert| (alert.kind, alert.help)).collect();
     assert_eq!(alerts, [(AlertKind::ReplicaUnusable, "CK0024")], "the credentials work at home");
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
     // If the member depends on the answer, it is a denial.
     scene.set(&home(), Answer::Unknown);
     scene.run_until(HOUR, |scene| !scene.serves());
@@ -179,7 +179,7 @@ fn a_member_returns_home_after_ten_minutes_of_access_there() {
     scene.set(&home(), Answer::Works);
     let took = scene.run_until(HOUR, |scene| scene.last.active == home());
     assert!(took >= secs(600) && took <= secs(660), "{took:?}");
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
     // An interruption restarts it.
     scene.set(&home(), Answer::Out);
     scene.run_until(HOUR, |scene| scene.last.active == away());

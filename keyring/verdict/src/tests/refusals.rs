@@ -6,7 +6,7 @@ use coffer_keyring::KeyVersion;
 use coffer_keyring::health::ProbeOutcome;
 use coffer_keyring::kms::{Cause, KeyName, Region};
 
-use crate::{Decision, Event, Machine, Observation, Policy, Stance, WatchedKey};
+use crate::{AccessState, Decision, Event, Machine, Observation, Policy, WatchedKey};
 
 fn refused(region: &Region) -> ProbeOutcome {
     ProbeOutcome::failed(region, Cause::UnexplainedRefusal.error("HTTP 403 not today").into())
@@ -38,7 +38,10 @@ fn after(policy: Policy, seconds: u64, answer: impl Fn(&Region, u64) -> ProbeOut
 fn a_refusal_alerts_within_a_minute_and_neither_stops_nor_fails_over() {
     for seconds in [60, 3600] {
         let decision = after(Policy::default(), seconds, |region, _| refused(region));
-        assert!(decision.stance == Stance::Degraded && !decision.active.is_standby(), "{decision:?}");
+        assert!(
+            decision.access_state == AccessState::Degraded && !decision.active.is_standby(),
+            "{decision:?}"
+        );
         let alert = decision.alerts.iter().find(|alert| alert.kind.is_critical()).unwrap().to_string();
         assert!(alert.contains("not today") && alert.contains("to revoke for certain"), "{alert}");
     }
@@ -47,13 +50,13 @@ fn a_refusal_alerts_within_a_minute_and_neither_stops_nor_fails_over() {
 #[test]
 fn refusals_become_denials_after_the_owners_limit_which_a_grant_restarts() {
     let policy = Policy { max_refused: Some(Duration::from_secs(300)), ..Policy::default() };
-    assert_eq!(after(policy, 300, |region, _| refused(region)).stance, Stance::Degraded);
-    assert!(matches!(after(policy, 400, |region, _| refused(region)).stance, Stance::ShutDown(_)));
+    assert_eq!(after(policy, 300, |region, _| refused(region)).access_state, AccessState::Degraded);
+    assert!(matches!(after(policy, 400, |region, _| refused(region)).access_state, AccessState::ShutDown(_)));
     let interrupted = after(policy, 500, |region, second| match second {
         200..250 => ProbeOutcome::accessible(region),
         _ => refused(region),
     });
-    assert_eq!(interrupted.stance, Stance::Degraded);
+    assert_eq!(interrupted.access_state, AccessState::Degraded);
 }
 
 #[test]

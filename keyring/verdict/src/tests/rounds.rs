@@ -141,14 +141,14 @@ fn a_single_region_key_is_asked_at_home_alone() {
 #[test]
 fn what_a_peer_tells_of_home_counts_while_home_is_out_of_reach() {
     let mut sealed = Sealed::new(&[]);
-    sealed.rounds.told(&home());
+    sealed.rounds.reported(&home());
     assert_eq!(sealed.round(out_at_home), [home()], "told before it asked");
     assert!(sealed.rounds.denied().contains(&home()));
     let mut sealed = Sealed::new(&[]);
     sealed.round(|_| Answer::Out);
-    sealed.rounds.told(&away());
+    sealed.rounds.reported(&away());
     assert!(sealed.rounds.denied().is_empty(), "another Region says nothing of home");
-    sealed.rounds.told(&home());
+    sealed.rounds.reported(&home());
     assert_eq!(sealed.round(out_at_home), [home()]);
     assert_eq!(sealed.round(|_| Answer::Works), [home()]);
     assert!(sealed.rounds.denied().is_empty());
@@ -174,12 +174,12 @@ fn an_operators_choice_is_asked_after_home_and_at_once() {
 fn a_sealed_member_tells_of_a_disabled_key_once_that_has_lasted() {
     let mut sealed = Sealed::new(&[]);
     sealed.round(|_| Answer::NoAccess);
-    assert_eq!(sealed.rounds.tell(), None, "its own trouble");
+    assert_eq!(sealed.rounds.notify(), None, "its own trouble");
     let mut sealed = Sealed::new(&[]);
     sealed.round(|_| Answer::Disabled);
-    assert!(!sealed.rounds.tell().unwrap().confirmed);
+    assert!(!sealed.rounds.notify().unwrap().confirmed);
     let begun = sealed.now;
-    while !sealed.rounds.tell().unwrap().confirmed {
+    while !sealed.rounds.notify().unwrap().confirmed {
         sealed.round(|_| Answer::Disabled);
     }
     assert!(sealed.rounds.home_denials() >= 3 && sealed.now - begun >= Policy::default().confirm);
@@ -188,16 +188,16 @@ fn a_sealed_member_tells_of_a_disabled_key_once_that_has_lasted() {
 #[test]
 fn a_denial_that_was_seen_before_an_outage_is_not_told_during_it() {
     let mut sealed = Sealed::new(&[]);
-    while !sealed.rounds.tell().is_some_and(|fact| fact.confirmed) {
+    while !sealed.rounds.notify().is_some_and(|fact| fact.confirmed) {
         sealed.round(|_| Answer::Disabled);
     }
     sealed.round(|_| Answer::Throttled);
-    assert!(sealed.rounds.tell().is_some(), "that said nothing");
+    assert!(sealed.rounds.notify().is_some(), "that said nothing");
     sealed.round(|_| Answer::Out);
-    assert_eq!(sealed.rounds.tell(), None, "it may be over");
+    assert_eq!(sealed.rounds.notify(), None, "it may be over");
     assert!(sealed.rounds.denied().contains(&home()), "and this member waits for home all the same");
     sealed.round(|_| Answer::Disabled);
-    assert!(sealed.rounds.tell().unwrap().confirmed);
+    assert!(sealed.rounds.notify().unwrap().confirmed);
 }
 
 #[test]

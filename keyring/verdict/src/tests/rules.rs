@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::scene::{Answer, MULTI, SINGLE, Scene, away, far, home, key, secs};
-use crate::{AlertKind, Event, Machine, Policy, Stance, Stop, WatchedKey};
+use crate::{AccessState, AlertKind, Event, Machine, Policy, Stop, WatchedKey};
 use coffer_keyring::health::PROBE_LIMIT;
 use coffer_keyring::kms::Region;
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
-fn told(region: &Region, confirmed: bool) -> Event {
-    Event::Told { by: 2, region: region.clone(), confirmed }
+fn reported(region: &Region, confirmed: bool) -> Event {
+    Event::Reported { by: 2, region: region.clone(), confirmed }
 }
 
 pub(super) fn single() -> Scene {
@@ -44,7 +44,7 @@ fn a_key_that_parts_of_kms_do_not_know_yet_stops_nobody() {
     assert_eq!(scene.alert(AlertKind::KmsMisconfigured), Some(&home()), "who named it should look");
     scene.set(&home(), Answer::Works);
     scene.run(secs(200));
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
     // After that it is a regular denial.
     scene.set(&home(), Answer::Missing);
     let took = scene.run_until(HOUR, |scene| !scene.serves());
@@ -82,7 +82,7 @@ fn access_between_denials_clears_them() {
     assert_eq!(scene.last.denied.len(), 1, "a restart remembers it");
     scene.set(&home(), Answer::Works);
     scene.run(HOUR);
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
     assert!(scene.last.denied.is_empty());
 }
 
@@ -94,12 +94,12 @@ fn an_outage_never_stops_a_member() {
             scene.set(&region, answer);
         }
         scene.run(HOUR * 24);
-        assert_eq!(scene.last.stance, Stance::Degraded, "{answer:?}");
+        assert_eq!(scene.last.access_state, AccessState::Degraded, "{answer:?}");
         for region in [home(), away(), far()] {
             scene.set(&region, Answer::Works);
         }
         scene.run(HOUR);
-        assert_eq!(scene.last.stance, Stance::Serve, "{answer:?}");
+        assert_eq!(scene.last.access_state, AccessState::Serve, "{answer:?}");
     }
 }
 
@@ -108,7 +108,7 @@ fn throttling_is_neither_an_outage_nor_a_revocation() {
     let mut scene = Scene::three();
     scene.set(&home(), Answer::Throttled);
     scene.run(secs(600));
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
     assert_eq!(scene.last.active, home(), "no failover");
     assert_eq!(scene.alert(AlertKind::KmsThrottled), Some(&home()));
     // With an interval of 30 s it would be 20 times.
@@ -141,8 +141,8 @@ fn a_confirmed_fact_stops_a_member_that_is_cut_off() {
         scene.set(&region, Answer::Silent);
     }
     scene.run(secs(120));
-    scene.event(told(&home(), true));
-    assert_eq!(scene.stop(), Some(&Stop::Told { region: home(), by: 2 }));
+    scene.event(reported(&home(), true));
+    assert_eq!(scene.stop(), Some(&Stop::Reported { region: home(), by: 2 }));
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn a_confirmed_fact_stops_a_member_that_failed_over() {
     let mut scene = Scene::three();
     scene.set(&home(), Answer::Silent);
     scene.run_until(HOUR, |scene| scene.last.active == away());
-    scene.event(told(&home(), true));
+    scene.event(reported(&home(), true));
     assert!(!scene.serves());
 }
 
@@ -162,13 +162,13 @@ fn an_unconfirmed_fact_blocks_the_failover_of_a_member_that_is_cut_off() {
         scene.set(&region, Answer::Out);
     }
     scene.run(secs(60));
-    scene.event(told(&home(), false));
+    scene.event(reported(&home(), false));
     scene.set(&away(), Answer::Works);
     scene.run(HOUR);
     assert!(scene.serves());
     assert_eq!(scene.last.active, home());
     assert_eq!(scene.alert(AlertKind::DenialPending), Some(&home()));
-    scene.event(told(&home(), true));
+    scene.event(reported(&home(), true));
     assert!(!scene.serves(), "the peer has confirmed it");
 }
 
@@ -177,12 +177,12 @@ fn a_member_that_can_look_itself_looks_at_once_and_decides_itself() {
     let mut scene = Scene::three();
     scene.run(secs(31));
     let before = scene.asked(&home());
-    scene.event(told(&home(), true));
+    scene.event(reported(&home(), true));
     assert!(scene.serves());
     scene.run(secs(1));
     assert_eq!(scene.asked(&home()), before + 1, "at once");
     scene.run(HOUR);
-    assert_eq!(scene.last.stance, Stance::Serve, "it has access: the peer was wrong, or late");
+    assert_eq!(scene.last.access_state, AccessState::Serve, "it has access: the peer was wrong, or late");
     // Reports from before its access don't count later.
     scene.set(&home(), Answer::Silent);
     scene.run(HOUR);
@@ -194,10 +194,10 @@ fn cut_off_between_being_told_and_looking_a_member_takes_it_as_seen() {
     let mut scene = Scene::three();
     scene.run(secs(31));
     scene.set(&home(), Answer::Silent);
-    scene.event(told(&home(), true));
+    scene.event(reported(&home(), true));
     let took = scene.run_until(HOUR, |scene| !scene.serves());
     assert!(took <= PROBE_LIMIT, "{took:?}");
-    assert!(matches!(scene.stop(), Some(Stop::Told { .. })));
+    assert!(matches!(scene.stop(), Some(Stop::Reported { .. })));
 }
 
 #[test]
@@ -205,9 +205,9 @@ fn what_is_told_of_a_candidate_stops_nobody() {
     let mut scene = Scene::three();
     scene.set(&away(), Answer::Silent);
     scene.run(HOUR);
-    scene.event(told(&away(), true));
+    scene.event(reported(&away(), true));
     scene.run(HOUR);
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
 }
 
 #[test]
@@ -216,24 +216,24 @@ fn what_was_told_of_a_region_ends_when_the_member_leaves_it() {
     scene.event(Event::Choose(Some(away())));
     scene.run(secs(45));
     scene.set(&away(), Answer::Silent);
-    scene.event(told(&away(), true));
+    scene.event(reported(&away(), true));
     scene.event(Event::Choose(None));
     scene.run(HOUR);
-    assert_eq!((&scene.last.active, &scene.last.stance), (&home(), &Stance::Serve));
+    assert_eq!((&scene.last.active, &scene.last.access_state), (&home(), &AccessState::Serve));
 }
 
 #[test]
 fn facts_of_the_key_are_told_and_a_members_own_troubles_are_not() {
     let mut scene = single();
     scene.set(&home(), Answer::Disabled);
-    scene.run_until(HOUR, |scene| !scene.last.tell.is_empty());
-    assert!(!scene.last.tell[0].confirmed);
+    scene.run_until(HOUR, |scene| !scene.last.notify.is_empty());
+    assert!(!scene.last.notify[0].confirmed);
     scene.run_until(HOUR, |scene| !scene.serves());
-    assert!(scene.last.tell[0].confirmed);
+    assert!(scene.last.notify[0].confirmed);
     let mut scene = single();
     scene.set(&home(), Answer::NoAccess);
     scene.run_until(HOUR, |scene| !scene.serves());
-    assert!(scene.last.tell.is_empty());
+    assert!(scene.last.notify.is_empty());
 }
 
 #[test]
@@ -259,11 +259,14 @@ fn a_restart_does_not_set_back_for_how_long_home_was_silent() {
         |answer: Answer, asked| Event::Probed { seen: answer.observe(&home(), secs(asked)), jitter: 0.0 };
     let started = Machine::new(policy, keys.clone(), away(), secs(0), None).with_home_silent(secs(800));
     let mut machine = started.clone();
-    assert_eq!(machine.on(secs(0), Event::Tick).stance, Stance::Degraded, "it is elsewhere");
+    assert_eq!(machine.on(secs(0), Event::Tick).access_state, AccessState::Degraded, "it is elsewhere");
     assert_eq!(machine.home_is_cut(), None, "it was not asked yet");
     machine.on(secs(5), seen(Answer::Out, 0));
     assert_eq!((machine.home_is_cut(), machine.silent_stop()), (Some(true), Some(secs(100))));
-    assert!(matches!(machine.on(secs(100), Event::Tick).stance, Stance::ShutDown(Stop::Silent { .. })));
+    assert!(matches!(
+        machine.on(secs(100), Event::Tick).access_state,
+        AccessState::ShutDown(Stop::Silent { .. })
+    ));
     // An answer of the home Region ends it, and so does access there at the start.
     let mut machine = started;
     machine.on(secs(5), seen(Answer::Works, 0));
@@ -285,8 +288,8 @@ fn a_way_that_is_not_taken_is_as_good_as_cut() {
     scene.set(&home(), Answer::Public);
     scene.run(HOUR);
     assert!(scene.serves() && scene.last.active == home(), "and a person must look");
-    scene.event(told(&home(), true));
-    assert_eq!(scene.stop(), Some(&Stop::Told { region: home(), by: 2 }));
+    scene.event(reported(&home(), true));
+    assert_eq!(scene.stop(), Some(&Stop::Reported { region: home(), by: 2 }));
 }
 
 #[test]
@@ -295,7 +298,7 @@ fn a_forbidden_public_address_has_an_alert_of_its_own() {
     let seen = Answer::Public.observe(&home(), secs(30));
     let decision = machine.on(secs(31), Event::Probed { seen, jitter: 0.0 });
     assert_eq!(Vec::from_iter(decision.alerts.iter().map(|alert| alert.kind)), [AlertKind::PublicEndpoint]);
-    assert_eq!(decision.stance, Stance::Degraded);
+    assert_eq!(decision.access_state, AccessState::Degraded);
 }
 
 #[test]
@@ -308,11 +311,14 @@ fn max_unreachable_counts_from_the_last_answer_and_not_while_throttled() {
         assert_eq!(scene.alert(AlertKind::HomeSilent), Some(&home()));
         scene.set(&home(), Answer::Works);
         scene.run(secs(60));
-        assert_eq!((&scene.last.stance, scene.alert(AlertKind::HomeSilent)), (&Stance::Serve, None));
+        assert_eq!(
+            (&scene.last.access_state, scene.alert(AlertKind::HomeSilent)),
+            (&AccessState::Serve, None)
+        );
     }
     scene.set(&home(), Answer::Throttled);
     scene.run(HOUR * 5);
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
 }
 
 #[test]
@@ -373,7 +379,7 @@ fn a_choice_from_before_a_start_is_used_from_its_first_access() {
     let mut denied = machine.clone();
     for _ in 0..3 {
         let decision = denied.on(secs(1), seen(far(), Answer::Disabled, 0));
-        assert_eq!((decision.active, decision.stance), (home(), Stance::Serve));
+        assert_eq!((decision.active, decision.access_state), (home(), AccessState::Serve));
     }
     assert_eq!(machine.on(secs(1), seen(far(), Answer::Works, 0)).active, far());
     // If it becomes unreachable after it was used, the member returns to it as to the home Region.
@@ -459,7 +465,7 @@ fn a_new_key_begins_with_a_clean_slate() {
     let other = MULTI.replace("mrk-0", "mrk-1");
     scene.event(Event::Watch(key(&other, &[far()])));
     assert_eq!(scene.last.active, far());
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
 }
 
 #[test]

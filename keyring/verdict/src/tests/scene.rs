@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) use crate::made_up::{Answer, MULTI, away, far, home, key, secs};
-use crate::{AlertKind, Decision, Event, Machine, Observation, Policy, Stance, Stop, WatchedKey};
+use crate::{AccessState, AlertKind, Decision, Event, Machine, Observation, Policy, Stop, WatchedKey};
 use coffer_keyring::kms::Region;
 
 pub(super) const SINGLE: &str =
@@ -69,8 +69,8 @@ impl Scene {
             self.under_way.push((self.now + answer.takes(), answer.observe(region, self.now)));
             *self.asked.entry(region.clone()).or_default() += 1;
         }
-        if let Stance::ShutDown(stop) = &self.last.stance {
-            assert_eq!(decision.stance, Stance::ShutDown(stop.clone()), "a stop is final");
+        if let AccessState::ShutDown(stop) = &self.last.access_state {
+            assert_eq!(decision.access_state, AccessState::ShutDown(stop.clone()), "a stop is final");
         }
         self.last = decision;
     }
@@ -111,8 +111,8 @@ impl Scene {
     }
 
     pub(super) fn stop(&self) -> Option<&Stop> {
-        match &self.last.stance {
-            Stance::ShutDown(stop) => Some(stop),
+        match &self.last.access_state {
+            AccessState::ShutDown(stop) => Some(stop),
             _ => None,
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::scene::{Answer, MULTI, SINGLE, Scene, away, home, key, secs};
-use crate::{AlertKind, Event, Policy, Stance, Stop, WatchedKey};
+use crate::{AccessState, AlertKind, Event, Policy, Stop, WatchedKey};
 use coffer_keyring::KeyVersion;
 use coffer_keyring::kms::{KeyName, Region};
 
@@ -29,12 +29,12 @@ fn it_is_used_in_an_outage_and_left_with_the_first_answer() {
     let mut scene = on_standby();
     scene.run(HOUR);
     assert_eq!(
-        (&scene.last.stance, scene.alert(AlertKind::FailedOver)),
-        (&Stance::Degraded, Some(&Region::standby()))
+        (&scene.last.access_state, scene.alert(AlertKind::FailedOver)),
+        (&AccessState::Degraded, Some(&Region::standby()))
     );
     scene.set(&home(), Answer::Works);
     scene.run_until(secs(31), |scene| scene.last.active == home());
-    assert_eq!(scene.last.stance, Stance::Serve);
+    assert_eq!(scene.last.access_state, AccessState::Serve);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn its_troubles_are_an_alert_unless_it_is_in_use() {
         let mut scene = single();
         scene.set(&Region::standby(), answer);
         scene.run(HOUR);
-        assert_eq!(scene.last.stance, Stance::Serve, "{answer:?}");
+        assert_eq!(scene.last.access_state, AccessState::Serve, "{answer:?}");
         assert_eq!(scene.alert(AlertKind::ReplicaUnusable), Some(&Region::standby()), "{answer:?}");
         scene.set(&home(), Answer::Out);
         scene.run(HOUR);

@@ -3,10 +3,10 @@
 //! Invariant: undoing all dirty ranges, newest overwrite first, and restoring the durable length yields the last synced
 //! content.
 
+use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::Dice;
-use crate::power_loss::{PAGE, found_len, found_sectors, pieces};
+use crate::power_loss::{PAGE, found_len, found_sectors, kept_percent, pieces};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Content {
@@ -116,14 +116,14 @@ impl Content {
         &self.overwritten
     }
 
-    pub(super) fn after_power_loss(&self, dice: &mut Dice) -> Remains {
+    pub(super) fn after_power_loss(&self, rng: &mut ChaCha8Rng) -> Remains {
         let new = self.len;
-        let len = found_len(self.durable_len, new, dice);
-        let kept = dice.kept();
+        let len = found_len(self.durable_len, new, rng);
+        let kept = kept_percent(rng);
         let mut undone = self.lost.clone();
         for Dirty { from, to, .. } in &self.dirty {
             for page in pieces(*from, *to, PAGE) {
-                let lost = found_sectors(page, kept, dice).filter(|(.., is_new)| !is_new);
+                let lost = found_sectors(page, kept, rng).filter(|(.., is_new)| !is_new);
                 undone.extend(lost.map(|(from, to, _)| (from, to)));
             }
         }

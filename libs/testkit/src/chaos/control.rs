@@ -19,7 +19,7 @@ const LINE_BYTES: u64 = 1024;
 const COMMANDS: usize = 1000;
 
 /// Connections are served one at a time, and closed after this idle time.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves commands for `disk` at `socket`, which only its owner can use. Replaces the socket of an earlier process.
 ///
@@ -43,8 +43,8 @@ pub fn serve(socket: &Path, disk: ChaosDisk) -> io::Result<()> {
 }
 
 fn converse(connection: UnixStream, disk: &ChaosDisk) -> io::Result<()> {
-    connection.set_read_timeout(Some(PATIENCE))?;
-    connection.set_write_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(TIMEOUT))?;
+    connection.set_write_timeout(Some(TIMEOUT))?;
     let mut lines = BufReader::new(connection.try_clone()?);
     for _ in 0..COMMANDS {
         let mut line = String::new();

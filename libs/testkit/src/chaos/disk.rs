@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 use super::control::kill_self;
 use super::disk_faults::{DiskFaults, Operation};
 use super::recorder::Recorder;
-use crate::Dice;
 
 /// A disk with faults; clones share it.
 #[derive(Clone)]
@@ -20,7 +21,7 @@ struct Shared {
     recorder: Mutex<Recorder>,
     faults: RwLock<DiskFaults>,
     struck: AtomicU64,
-    dice: Mutex<Dice>,
+    rng: Mutex<ChaCha8Rng>,
     /// Power is lost: all operations fail.
     off: AtomicBool,
     /// After a power loss, calls don't return.
@@ -41,7 +42,7 @@ impl ChaosDisk {
             recorder: Mutex::new(Recorder::open(journal_dir)?),
             faults: RwLock::default(),
             struck: AtomicU64::new(0),
-            dice: Mutex::new(Dice::new(u64::from(std::process::id()))),
+            rng: Mutex::new(ChaCha8Rng::seed_from_u64(u64::from(std::process::id()))),
             off: AtomicBool::new(false),
             holds: AtomicBool::new(false),
             changes: AtomicU64::new(0),
@@ -89,16 +90,16 @@ impl ChaosDisk {
                 std::thread::park();
             }
         }
-        let dice = || self.0.dice.lock().below(100);
+        let rng = || self.0.rng.lock().random_range(0..100_u64);
         let faults = self.0.faults.read();
-        faults.strike(operation, path, dice).inspect_err(|_| {
+        faults.strike(operation, path, rng).inspect_err(|_| {
             self.0.struck.fetch_add(1, Ordering::Relaxed);
         })
     }
 
     /// Whether to write only a part.
     pub(super) fn shortens(&self) -> bool {
-        self.faults().short_writes && self.0.dice.lock().chance(50)
+        self.faults().short_writes && self.0.rng.lock().random_ratio(50, 100)
     }
 
     /// The duration of a sync on a slow disk.

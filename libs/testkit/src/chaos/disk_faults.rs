@@ -73,12 +73,12 @@ pub(super) enum Operation {
 }
 
 impl DiskFaults {
-    /// The error of the operation; `dice` returns a number below 100.
+    /// The error of the operation; `rng` returns a number below 100.
     pub(super) fn strike(
         &self,
         operation: Operation,
         path: &Path,
-        dice: impl FnOnce() -> u64,
+        rng: impl FnOnce() -> u64,
     ) -> io::Result<()> {
         let is_full = || self.full || self.capacity.as_ref().is_some_and(|capacity| capacity.free() == 0);
         if matches!(operation, Operation::Write | Operation::Make) && is_full() {
@@ -91,7 +91,7 @@ impl DiskFaults {
             Operation::Remove => &None,
         };
         let strikes = failing.as_ref().is_some_and(|failing| {
-            path.to_string_lossy().contains(&failing.path_contains) && dice() < u64::from(failing.percent)
+            path.to_string_lossy().contains(&failing.path_contains) && rng() < u64::from(failing.percent)
         });
         if strikes { Err(rustix::io::Errno::IO.into()) } else { Ok(()) }
     }

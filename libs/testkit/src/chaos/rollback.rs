@@ -5,10 +5,12 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
 use super::content::Content;
 use super::disk::ChaosDisk;
 use super::recorder::{Entry, Recorder, link, remove};
-use crate::Dice;
 use crate::power_loss::Meanings;
 
 /// Size of one copy operation.
@@ -34,21 +36,26 @@ impl ChaosDisk {
     pub fn power_loss(&self, seed: u64) -> io::Result<PowerLoss> {
         let mut recorder = self.recorder()?;
         self.switch_off();
-        let mut dice = Dice::new(seed);
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut loss = PowerLoss::default();
         for (inode, content) in &recorder.journal.files {
-            take_content(&recorder.second_name(*inode), content, &mut dice, &mut loss)?;
+            take_content(&recorder.second_name(*inode), content, &mut rng, &mut loss)?;
         }
         let seen = recorder.journal.names.seen();
-        let found = recorder.journal.names.after_power_loss(&mut dice);
+        let found = recorder.journal.names.after_power_loss(&mut rng);
         put_names(&recorder, &seen, &found, &mut loss)?;
         recorder.forget()?;
         Ok(loss)
     }
 }
 
-fn take_content(path: &Path, content: &Content, dice: &mut Dice, loss: &mut PowerLoss) -> io::Result<()> {
-    let remains = content.after_power_loss(dice);
+fn take_content(
+    path: &Path,
+    content: &Content,
+    rng: &mut ChaCha8Rng,
+    loss: &mut PowerLoss,
+) -> io::Result<()> {
+    let remains = content.after_power_loss(rng);
     let file = File::options().write(true).open(path)?;
     let taken = remains.undone.iter().map(|(from, to)| to - from).sum::<u64>()
         + content.len().saturating_sub(remains.len);

@@ -9,18 +9,24 @@ mod names;
 
 pub(crate) use names::{Meanings, NameChange, Named, UnsyncedNames};
 
-use crate::Dice;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
 
 /// The page size of the page cache.
 pub(crate) const PAGE: u64 = 4096;
 /// The sector size, which a drive writes atomically.
 const SECTOR: u64 = 512;
 
+/// Draws the percentage of unsynced changes that one power loss keeps, from none to all.
+pub(crate) fn kept_percent(rng: &mut ChaCha8Rng) -> u32 {
+    [0, 20, 50, 80, 100][rng.random_range(0..5_usize)]
+}
+
 /// The size after a power loss of a file that was synced with `old` bytes and now has `new` bytes.
-pub(crate) fn found_len(old: u64, new: u64, dice: &mut Dice) -> u64 {
-    match dice.below(4) {
+pub(crate) fn found_len(old: u64, new: u64, rng: &mut ChaCha8Rng) -> u64 {
+    match rng.random_range(0..4_u64) {
         0 => old,
-        1 if new > old => old + dice.below(new - old),
+        1 if new > old => old + rng.random_range(0..new - old),
         _ => new,
     }
 }
@@ -29,12 +35,13 @@ pub(crate) fn found_len(old: u64, new: u64, dice: &mut Dice) -> u64 {
 /// `kept` is the percentage of changes that this power loss keeps.
 pub(crate) fn found_sectors(
     (from, to): (u64, u64),
-    kept: u64,
-    dice: &mut Dice,
+    kept: u32,
+    rng: &mut ChaCha8Rng,
 ) -> impl Iterator<Item = (u64, u64, bool)> {
-    let torn = dice.chance(10);
-    let page_kept = dice.chance(kept);
-    pieces(from, to, SECTOR).map(move |(from, to)| (from, to, if torn { dice.chance(50) } else { page_kept }))
+    let torn = rng.random_ratio(10, 100);
+    let page_kept = rng.random_ratio(kept, 100);
+    pieces(from, to, SECTOR)
+        .map(move |(from, to)| (from, to, if torn { rng.random_ratio(50, 100) } else { page_kept }))
 }
 
 /// A range, split at multiples of `size`.

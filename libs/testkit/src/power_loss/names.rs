@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use super::kept_percent;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-
-use crate::Dice;
 
 /// The target of a name; `F` identifies a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,11 +131,11 @@ impl<F: Clone + PartialEq> UnsyncedNames<F> {
     }
 
     /// The names after a power loss: an arbitrary subset of the pending changes was applied.
-    pub(crate) fn after_power_loss(&self, dice: &mut Dice) -> Meanings<F> {
+    pub(crate) fn after_power_loss(&self, rng: &mut ChaCha8Rng) -> Meanings<F> {
         let mut found = self.durable.clone();
-        let kept = dice.kept();
+        let kept = kept_percent(rng);
         for step in &self.pending {
-            if dice.chance(kept) {
+            if rng.random_ratio(kept, 100) {
                 apply(&mut found, step);
             }
         }

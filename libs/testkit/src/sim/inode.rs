@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use parking_lot::{Mutex, MutexGuard};
+use rand_chacha::ChaCha8Rng;
 
-use crate::Dice;
-use crate::power_loss::{self, found_len, found_sectors};
+use crate::power_loss::{self, found_len, found_sectors, kept_percent};
 
 const PAGE: usize = power_loss::PAGE as usize;
 
@@ -100,16 +100,16 @@ impl Content {
     }
 
     /// The content of the file after a power loss.
-    pub(super) fn after_power_loss(&self, dice: &mut Dice) -> Vec<u8> {
+    pub(super) fn after_power_loss(&self, rng: &mut ChaCha8Rng) -> Vec<u8> {
         let new = self.data.len();
-        let len = found_len(self.durable.len() as u64, new as u64, dice) as usize;
+        let len = found_len(self.durable.len() as u64, new as u64, rng) as usize;
         let mut found = self.durable.clone();
         found.resize(len, 0);
         // Some losses keep nearly all, some nearly nothing.
-        let kept = dice.kept();
+        let kept = kept_percent(rng);
         for page in &self.dirty {
             let page = ((page * PAGE) as u64, ((page + 1) * PAGE).min(len).min(new) as u64);
-            for (from, to, is_new) in found_sectors(page, kept, dice) {
+            for (from, to, is_new) in found_sectors(page, kept, rng) {
                 if is_new {
                     let from = from as usize;
                     let to = to as usize;

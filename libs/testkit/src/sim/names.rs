@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rand_chacha::ChaCha8Rng;
+
 use super::inode::Inode;
-use crate::Dice;
 use crate::power_loss::{NameChange, Named, UnsyncedNames};
 
 /// The target of a name.
@@ -65,9 +66,9 @@ impl Names {
     }
 
     /// The names found after a power loss.
-    pub(super) fn after_power_loss(&self, dice: &mut Dice) -> BTreeMap<PathBuf, Entry> {
+    pub(super) fn after_power_loss(&self, rng: &mut ChaCha8Rng) -> BTreeMap<PathBuf, Entry> {
         let mut found = self.seen.clone();
-        for (path, entry) in self.unsynced.after_power_loss(dice) {
+        for (path, entry) in self.unsynced.after_power_loss(rng) {
             match entry {
                 Some(entry) => found.insert(path, entry),
                 None => found.remove(&path),

@@ -6,12 +6,13 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
 
 use super::fault::{Fault, FaultKind, OpKind};
 use super::gate::Gate;
 use super::inode::Inode;
 use super::names::{Entry, Names};
-use crate::Dice;
 
 /// An in-memory disk; clones share it. See the [module](super) for its behaviour.
 #[derive(Clone, Debug)]
@@ -61,8 +62,8 @@ impl SimDisk {
     #[must_use]
     pub fn power_loss(&self, seed: u64) -> Self {
         self.reborn(
-            |names, dice| names.after_power_loss(dice),
-            |inode, dice| inode.lock().after_power_loss(dice),
+            |names, rng| names.after_power_loss(rng),
+            |inode, rng| inode.lock().after_power_loss(rng),
             seed,
         )
     }
@@ -80,19 +81,19 @@ impl SimDisk {
 
     fn reborn(
         &self,
-        names: impl FnOnce(&Names, &mut Dice) -> BTreeMap<PathBuf, Entry>,
-        content: impl Fn(&Inode, &mut Dice) -> Vec<u8>,
+        names: impl FnOnce(&Names, &mut ChaCha8Rng) -> BTreeMap<PathBuf, Entry>,
+        content: impl Fn(&Inode, &mut ChaCha8Rng) -> Vec<u8>,
         seed: u64,
     ) -> Self {
         let mut state = self.state();
         state.off = true;
-        let mut dice = Dice::new(seed);
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut made: BTreeMap<u64, Arc<Inode>> = BTreeMap::new();
-        let mut found = names(&state.names, &mut dice);
+        let mut found = names(&state.names, &mut rng);
         for entry in found.values_mut() {
             if let Entry::File(inode) = entry {
                 let same = made.entry(inode.id).or_insert_with(|| {
-                    let data = content(inode, &mut dice);
+                    let data = content(inode, &mut rng);
                     Arc::new(Inode::durable(inode.id, data))
                 });
                 *entry = Entry::File(same.clone());

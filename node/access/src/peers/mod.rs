@@ -30,7 +30,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
 /// A peer that is unverified for longer is a warning.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Keeps this member and its peers acquainted, until it drains.
 pub async fn verify_peers(access: Arc<Access>) {
@@ -118,7 +118,7 @@ async fn attend(access: Arc<Access>, (peer, address): (u64, String), mut known: 
         while let Err(failure) = access.meet(peer, &address).await {
             tracing::debug!(peer, reason = failure.reason, "can't exchange keys with a peer");
             let text = describe(peer, &known.borrow_and_update(), &failure);
-            warning.set(text.filter(|_| since.elapsed() > PATIENCE));
+            warning.set(text.filter(|_| since.elapsed() > TIMEOUT));
             // The peer may have introduced itself meanwhile.
             drop(tokio::time::timeout(pause, known.changed()).await);
             pause = (pause * 2).min(LONGEST_PAUSE);

@@ -21,7 +21,7 @@ use crate::leader::{deletions, is_encrypted};
 use crate::record::{self, edit, next_id, pending_deletions, plain_chains, policy, require_store};
 
 /// How long the call waits for the store.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Most deletions in the record, where each takes up to 500 bytes.
 const MAX_DELETIONS: usize = 32;
@@ -62,7 +62,7 @@ pub async fn delete(
         backups.audit(format!("ordered the deletion of {}", deletions::describe(deletion)));
     }
     // The client must get the answer before its own time is over.
-    drop(timeout(PATIENCE.min(deadline.left() / 2), wait_ended(&serving, &ids)).await);
+    drop(timeout(TIMEOUT.min(deadline.left() / 2), wait_ended(&serving, &ids)).await);
     answer(&record::read(&serving.engine)?, &ids, order.warnings)
 }
 

@@ -14,17 +14,20 @@ use crate::error::Result;
 use crate::record::{plain_chains, policy};
 
 /// Intervals of shipping after which a failure is an alert: a minute by default.
-const PATIENCE: u32 = 6;
+const TOLERATED_INTERVALS: u32 = 6;
 
 /// The same for a full backup that waits for KMS while increments go on.
-const CHAIN_PATIENCE: Duration = Duration::from_secs(23 * 3600);
+const CHAIN_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
 
 pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord) -> Result<()> {
     let alerts = &backups.keys.alerts;
     let delayed = lock(&backups.leading.problems).iter().find_map(|(task, (since, text))| {
-        let patience =
-            if *task == Task::Chain { CHAIN_PATIENCE } else { backups.limits.ship_interval * PATIENCE };
-        (since.elapsed() > patience).then(|| text.clone())
+        let timeout = if *task == Task::Chain {
+            CHAIN_TIMEOUT
+        } else {
+            backups.limits.ship_interval * TOLERATED_INTERVALS
+        };
+        (since.elapsed() > timeout).then(|| text.clone())
     });
     alerts.set_of_set(AlertKind::BackupDelayed, delayed);
 

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SILENCE: Duration = Duration::from_secs(300);
 
 /// Intervals for which missing entries are looked for, on members that restart and in listings that are late.
-const PATIENCE: u32 = 3;
+const TOLERATED_INTERVALS: u32 = 3;
 
 /// The state of one chain.
 #[derive(Default)]
@@ -159,7 +159,7 @@ impl Shipper<'_> {
             };
         let Some(entries) = entries else {
             if cursor.lacks.get_or_insert_with(Instant::now).elapsed()
-                < self.backups.limits.ship_interval * PATIENCE
+                < self.backups.limits.ship_interval * TOLERATED_INTERVALS
             {
                 return Err(ArchiveError::Refused(format!(
                     "no member has the log from index {}",

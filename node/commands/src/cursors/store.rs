@@ -456,8 +456,8 @@ mod tests {
         assert!(matches!(open(&cursors, 1), Err(ServiceError::Overloaded { .. })), "it is being read");
         place.wait(0);
         let id = open(&cursors, 1).unwrap();
-        let told = place.lost().await.to_string();
-        assert!(told.contains("max_open_cursors"), "{told}");
+        let reported = place.lost().await.to_string();
+        assert!(reported.contains("max_open_cursors"), "{reported}");
         drop(place);
         assert!(is_open(&cursors, id));
         drop(cursors.lease(id, "shop.rows", &client(1)).unwrap());

@@ -17,14 +17,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let database = call.database.clone();
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
-    let told = call.read("the database was measured", move |serving| {
+    let reported = call.read("the database was measured", move |serving| {
         let applied_index = applied_index(serving);
         let stats = in_database(serving, &database, "measure a database", |database| {
             serving.engine.statistics().database_stats(database, &cancel)
         })?;
         Ok((stats, serving.engine.tenants().record_of_name(&database), applied_index))
     });
-    let (stats, tenant, applied_index) = told.await?;
+    let (stats, tenant, applied_index) = reported.await?;
     let size = |bytes: u64| count(bytes / scale);
     let disk = call.context.monitor.usage().totals;
     let mut reply = doc! {

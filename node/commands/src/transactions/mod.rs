@@ -243,7 +243,7 @@ impl Transactions {
         let stage = Stage::Committed(serving.engine.databases().published_index());
         Ok(Some(
             self.sessions()
-                .recall(SessionTransaction::ended((RetryToken::new(session, number), term), stage)),
+                .restore(SessionTransaction::ended((RetryToken::new(session, number), term), stage)),
         ))
     }
 

@@ -59,7 +59,7 @@ impl Sessions {
     }
 
     /// Adds what the record of a session says, unless more is known by now. Returns its last transaction.
-    pub(super) fn recall(&mut self, recorded: SessionTransaction) -> Arc<SessionTransaction> {
+    pub(super) fn restore(&mut self, recorded: SessionTransaction) -> Arc<SessionTransaction> {
         self.last(recorded.id.session(), recorded.term).unwrap_or_else(|| {
             let recorded = Arc::new(recorded);
             if recorded.term == self.term {

@@ -138,7 +138,7 @@ impl SessionTransaction {
         }
         let command = proposer.command(action)?;
         let engine = &serving.engine;
-        let patience = deadline.within(RESTART_WAIT);
+        let conflict_deadline = deadline.within(RESTART_WAIT);
         loop {
             if deadline.is_over() {
                 return Err(ServiceError::Deadline("the statement had ended"));
@@ -158,9 +158,12 @@ impl SessionTransaction {
             };
             let why = conflict.why();
             if !can_restart
-                || patience.is_over()
+                || conflict_deadline.is_over()
                 || proposer
-                    .release_while(timeout_at(patience.at(), conflict.resolved(engine.transactions())))
+                    .release_while(timeout_at(
+                        conflict_deadline.at(),
+                        conflict.resolved(engine.transactions()),
+                    ))
                     .await?
                     .is_err()
             {

@@ -44,7 +44,7 @@ pub fn batch_bytes(streams: usize) -> usize {
 const QUEUE: usize = 1;
 
 /// How long a cursor waits for a client that does not read. Its view keeps old files on disk.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often a cursor that waits looks whether its database is still there.
 const GONE_INTERVAL: Duration = Duration::from_secs(1);
@@ -153,7 +153,7 @@ async fn read_on(
         let held = cursor.query_bytes() + cursor.held_bytes();
         let room = tokio::select! {
             biased;
-            room = room(sender, PATIENCE, place, held) => room?,
+            room = room(sender, TIMEOUT, place, held) => room?,
             why = gone(&mut cursor) => return Err(why),
         };
         let Some(room) = room else { return Ok(()) };
@@ -179,12 +179,12 @@ async fn read_on(
 /// Waits until the client has taken the last batch; `None` when it is gone.
 async fn room<'a>(
     sender: &'a mpsc::Sender<Item>,
-    patience: Duration,
+    time_limit: Duration,
     place: &StreamPlace,
     held_bytes: usize,
 ) -> Result<Option<mpsc::Permit<'a, Item>>, ServiceError> {
     place.wait(held_bytes);
-    let room = timeout(patience, sender.reserve()).await;
+    let room = timeout(time_limit, sender.reserve()).await;
     place.go_on();
     match room {
         Ok(room) => Ok(room.ok()),
@@ -300,7 +300,7 @@ mod tests {
     async fn a_client_that_does_not_read_is_given_up() {
         let (sender, answer) = stream();
         let limits = CursorLimits {
-            max_idle: PATIENCE,
+            max_idle: TIMEOUT,
             max_open: 1,
             max_of_owner: 1,
             spill_bytes: 0,
@@ -309,13 +309,13 @@ mod tests {
         };
         let cursors = Cursors::new(limits, &coffer_memory::Budget::unlimited());
         let place = Arc::new(cursors).enter(Client::default()).unwrap();
-        let patience = Duration::from_millis(50);
+        let time_limit = Duration::from_millis(50);
         for _ in 0..QUEUE {
-            room(&sender, patience, &place, 0).await.unwrap().unwrap().send(Item::End);
+            room(&sender, time_limit, &place, 0).await.unwrap().unwrap().send(Item::End);
         }
-        assert!(matches!(room(&sender, patience, &place, 0).await, Err(ServiceError::Deadline(_))));
+        assert!(matches!(room(&sender, time_limit, &place, 0).await, Err(ServiceError::Deadline(_))));
         drop(answer);
-        assert!(room(&sender, patience, &place, 0).await.unwrap().is_none());
+        assert!(room(&sender, time_limit, &place, 0).await.unwrap().is_none());
     }
 
     #[test]

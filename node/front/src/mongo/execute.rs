@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout};
 const PAUSE: Duration = Duration::from_millis(25);
 
 /// How long a command is repeated: several elections.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a former leader waits for the outcome of its writes. After a transfer, it learns it within milliseconds.
 const DEPOSED_GRACE: Duration = Duration::from_secs(2);
@@ -77,7 +77,7 @@ pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> R
             return Err(error);
         }
         let view = context.topology.current();
-        if !view.standing.leads() || first_failure.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
+        if !view.standing.leads() || first_failure.get_or_insert_with(Instant::now).elapsed() > TIMEOUT {
             return Err(error);
         }
         timeout(PAUSE, context.topology.until(|now| now.counter > view.counter)).await.ok();

@@ -95,7 +95,7 @@ pub async fn answer_forwarded(
     let request =
         Request { command, database, sequences: Vec::new(), exhaust_allowed: false, responder: None };
     let driver = Some(DriverConnection { id: 0, horizon: None });
-    let caller = Caller { identity: Identity::vouched(peer.remote.clone(), login), driver };
+    let caller = Caller { identity: Identity::confirmed(peer.remote.clone(), login), driver };
     let result = match is_forwarded(&request) {
         true => execute(context, &caller, &request).await,
         false => {

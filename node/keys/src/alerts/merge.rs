@@ -58,13 +58,13 @@ pub fn merge(
     let mut turn = RecordsUpdate::new(stored);
     for report in reports {
         let speaks_for = |owner: u64| owner == report.member_id || (owner == 0 && report.member_id == leader);
-        let told: Vec<_> =
+        let reported: Vec<_> =
             report.alerts.iter().filter(|alert| speaks_for(alert.member_id)).take(MAX_OPEN).collect();
-        for alert in &told {
+        for alert in &reported {
             turn.take_in(alert, now_ms);
         }
-        let told: BTreeSet<_> = told.iter().map(|alert| alert.id.as_str()).collect();
-        turn.resolve(|alert| speaks_for(alert.member_id) && !told.contains(alert.id.as_str()), now_ms);
+        let reported: BTreeSet<_> = reported.iter().map(|alert| alert.id.as_str()).collect();
+        turn.resolve(|alert| speaks_for(alert.member_id) && !reported.contains(alert.id.as_str()), now_ms);
     }
     turn.resolve(|alert| alert.member_id != 0 && !members.contains(&alert.member_id), now_ms);
     turn.puts()

@@ -48,7 +48,7 @@ impl KeyNews {
                     false => AuditAction::FailedOver { from, to },
                 })
             }
-            KeyEvent::Told { by, region, confirmed } => {
+            KeyEvent::Reported { by, region, confirmed } => {
                 let region = region.to_string();
                 let from = self.verdicts.lock().get(&region).copied().unwrap_or("unknown").to_owned();
                 let code = if *confirmed { "confirmed" } else { "not confirmed" }.to_owned();
@@ -118,8 +118,9 @@ mod tests {
             (&json!("accessible"), &json!("denied"))
         );
         assert_eq!(denied["outcome"], json!({ "failed": "request r-1" }));
-        let told = KeyEvent::Told { by: 2, region: Region::parse("eu-central-1").unwrap(), confirmed: true };
-        assert_eq!(shown(&told)["who"], json!("member 2"));
+        let reported =
+            KeyEvent::Reported { by: 2, region: Region::parse("eu-central-1").unwrap(), confirmed: true };
+        assert_eq!(shown(&reported)["who"], json!("member 2"));
         let chosen = shown(&KeyEvent::Chosen { region: None, by: Some("ada".to_owned()) });
         assert_eq!((&chosen["who"], &chosen["event"]["what"]), (&json!("ada"), &json!("override_cleared")));
         assert_eq!(shown(&KeyEvent::Chosen { region: None, by: None })["who"], json!("member"));

@@ -14,7 +14,7 @@ use prost::Message;
 use tonic::Status;
 
 use super::KeyAccess;
-use super::inbox::Told;
+use super::inbox::Reported;
 use super::kms_status::verdict_name;
 use super::observer::KeyEvent;
 use crate::Keys;
@@ -35,7 +35,7 @@ pub fn tell_denied(
     let Some(watched) = key.watched() else { return Ok(internal::DeniedFactResponse {}) };
     if watched.key_in(&region) == Some(cmk) {
         let confirmed = fact.confirmed;
-        if key.inbox().put(Told { by: from, region: region.clone(), confirmed }) {
+        if key.inbox().put(Reported { by: from, region: region.clone(), confirmed }) {
             let state: String = fact.key_state.chars().take(64).collect();
             tracing::warn!(
                 from,
@@ -45,7 +45,7 @@ pub fn tell_denied(
                 help = "CK0033",
                 "a peer reports that access to the customer key is denied"
             );
-            key.event(&KeyEvent::Told { by: from, region, confirmed });
+            key.event(&KeyEvent::Reported { by: from, region, confirmed });
         }
     }
     Ok(internal::DeniedFactResponse {})

@@ -13,6 +13,7 @@ mod denied_file;
 mod inbox;
 mod kms_status;
 mod monitor;
+mod notify;
 mod observer;
 mod provider;
 mod region_choice;
@@ -23,19 +24,18 @@ mod show;
 mod silent_file;
 mod small_file;
 mod standby;
-mod tell;
 
 pub use access::KeyAccess;
 pub use calls::{kms_override, name_key, replica_regions, tell_denied, warnings};
 pub use kms_status::{KeyBirth, KmsStatus, RegionStatus, VERDICTS, since, until, verdict_name};
 pub use monitor::{Unsealing, watch};
+pub use notify::Notifier;
 pub use observer::{KeyEvent, KeyObserver};
 pub use provider::ProviderError;
 pub use region_choice::RegionChoice;
 pub use report::alerts as show_alerts;
 pub use section::{EncryptionSection, Provider};
 pub use show::{sealed as show_sealed, warn_of_local};
-pub use tell::Teller;
 
 /// Probes of the customer's key; label `verdict`.
 pub const KMS_PROBES: &str = "coffer_kms_probes_total";

@@ -28,17 +28,17 @@ use coffer_keyring::WrapInfo;
 use coffer_keyring::health::{ProbeOutcome, probe};
 use coffer_keyring::kms::Region;
 use coffer_replica::{Concern, now_ms};
-use coffer_verdict::{Decision, Event, Machine, Observation, Policy, Stance};
+use coffer_verdict::{AccessState, Decision, Event, Machine, Observation, Policy};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep_until};
 
-use super::inbox::Told;
+use super::inbox::Reported;
+use super::notify::Notifier;
 use super::observer::KeyEvent;
 use super::standby::probe_standby;
-use super::tell::Teller;
 use super::{KeyAccess, report, show};
 use crate::Keys;
 
@@ -72,7 +72,7 @@ struct Watch {
     /// The start of the state machine's times.
     origin: Instant,
     probes: FuturesUnordered<Probe>,
-    teller: Teller,
+    notifier: Notifier,
     choice: Option<Region>,
     /// By the state machine's key.
     wrap: Option<WrapInfo>,
@@ -90,7 +90,7 @@ impl Watch {
         let machine = Machine::new(policy, key, unsealed.region, Duration::ZERO, choice.clone())
             .with_home_silent(keys.access.remembered_silence());
         Some(Self {
-            teller: Teller::new(keys.clone(), policy.interval),
+            notifier: Notifier::new(keys.clone(), policy.interval),
             keys,
             policy,
             machine,
@@ -110,18 +110,18 @@ impl Watch {
         loop {
             while let Some(event) = events.pop_front() {
                 let decision = self.decide(event);
-                if let Stance::ShutDown(stop) = &decision.stance {
+                if let AccessState::ShutDown(stop) = &decision.access_state {
                     let reason = stop.to_string();
                     key.event(&KeyEvent::Revoked { reason: reason.clone() });
-                    self.teller.finish().await;
+                    self.notifier.finish().await;
                     return reason;
                 }
                 wake = decision.wake;
             }
             tokio::select! {
                 Some((outcome, asked)) = self.probes.next() => events.push_back(self.probed(&outcome, asked)),
-                Told { by, region, confirmed } = key.inbox().next() => {
-                    events.push_back(Event::Told { by, region, confirmed });
+                Reported { by, region, confirmed } = key.inbox().next() => {
+                    events.push_back(Event::Reported { by, region, confirmed });
                 }
                 // The sender lives as long as the key that is held here.
                 Ok(()) = self.changes.changed() => events.extend(self.changed(&key)),
@@ -197,7 +197,7 @@ impl Watch {
         let concern = report::concern(decision);
         self.keys.member.concern(Concern::Key, concern);
         show::running(&self.keys, &self.machine, self.origin);
-        self.teller.tell(watched, &decision.tell);
+        self.notifier.notify(watched, &decision.notify);
         self.owed.extend(decision.probe.iter().cloned());
         self.ask_owed();
     }
@@ -267,7 +267,7 @@ mod tests {
         let unsealed = Unsealing { region: home.clone(), asked: Instant::now() };
         let mut watch = Watch::new(keys, unsealed, Policy::default()).unwrap();
         access.rewrapped(moved);
-        watch.decide(Event::Told { by: 2, region: home, confirmed: false });
+        watch.decide(Event::Reported { by: 2, region: home, confirmed: false });
         watch
     }
 
@@ -308,7 +308,7 @@ mod tests {
         }
         let heard = Arc::new(Mutex::new(Vec::<KeyEvent>::new()));
         access.observe(heard.clone());
-        assert_eq!(deny(&mut watch, &home).stance, Stance::Serve);
+        assert_eq!(deny(&mut watch, &home).access_state, AccessState::Serve);
         assert_eq!(*heard.lock(), []);
         assert_eq!(deny(&mut watch, &access.home().unwrap()).denied.len(), 1);
         assert_eq!(heard.lock().len(), 1);

@@ -29,7 +29,7 @@ pub enum KeyEvent {
         to: Region,
     },
     /// A peer reported a denial.
-    Told {
+    Reported {
         /// The peer.
         by: u64,
         /// Where.

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use coffer_keyring::health::{ProbeOutcome, Verdict};
-use coffer_verdict::{Alert, Decision, Observation, Stance};
+use coffer_verdict::{AccessState, Alert, Decision, Observation};
 
 use super::kms_status::verdict_name;
 use super::observer::KeyEvent;
@@ -77,7 +77,7 @@ fn among_all(kind: coffer_verdict::AlertKind) -> AlertKind {
 
 /// What is wrong with a member that serves, in one line.
 pub(super) fn concern(decision: &Decision) -> Option<String> {
-    if decision.stance == Stance::Serve {
+    if decision.access_state == AccessState::Serve {
         return None;
     }
     let worst: Vec<_> = decision.alerts.iter().filter(|alert| alert.kind.degrades()).collect();

@@ -186,7 +186,7 @@ async fn order(
     let answer = if id == situation.leader {
         Ok(do_key_work(rotator, serving, order).await)
     } else {
-        tell(rotator, id, order).await
+        notify(rotator, id, order).await
     };
     match answer {
         Ok(result) if result.accepted => {
@@ -206,7 +206,7 @@ fn refused(rotator: &Rotator, id: u64, text: String) {
     rotator.memory().refused(id, text, Instant::now());
 }
 
-async fn tell(
+async fn notify(
     rotator: &Rotator,
     id: u64,
     order: pb::KeyWorkOrder,

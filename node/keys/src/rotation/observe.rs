@@ -90,7 +90,7 @@ pub(super) async fn observe(
     };
     let membership = raft.membership();
     let mut answers = ask(rotator, serving, membership, leader, &request).await;
-    answers.values_mut().for_each(|answer| recall_rotation(answer, &stored));
+    answers.values_mut().for_each(|answer| restore_rotation(answer, &stored));
     let now = Instant::now();
     let members = view(rotator, membership, &answers, &stored, now);
     let situation = Situation {
@@ -107,7 +107,7 @@ pub(super) async fn observe(
 }
 
 /// A member forgets at a restart when it saw new key material, and KMS tells only when the key was created.
-fn recall_rotation(answer: &mut MemberKeysRecord, stored: &BTreeMap<u64, MemberKeysRecord>) {
+fn restore_rotation(answer: &mut MemberKeysRecord, stored: &BTreeMap<u64, MemberKeysRecord>) {
     if let Some(before) =
         stored.get(&answer.member_id).filter(|before| is_same_key(&before.cmk_arn, &answer.cmk_arn))
     {
@@ -241,7 +241,7 @@ mod tests {
         let stored = BTreeMap::from([(1, report("kmip://hsm/1", 9))]);
         for (key, expected) in [("kmip://hsm/1", 9), ("kmip://hsm/2", 5)] {
             let mut answer = report(key, 5);
-            recall_rotation(&mut answer, &stored);
+            restore_rotation(&mut answer, &stored);
             assert_eq!(answer.cmk_born_ms, expected);
         }
     }

@@ -13,7 +13,7 @@ use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::system_records::Expect;
 use coffer_replica::{Serving, now_ms};
-use coffer_verdict::{Policy, TenantMachine, TenantStance};
+use coffer_verdict::{Policy, TenantAccessState, TenantMachine};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -42,7 +42,7 @@ pub(super) struct Monitor {
     policy: Policy,
     machine: TenantMachine,
     /// The stance after the previous probe, so that only changes are audited.
-    last_stance: Option<TenantStance>,
+    last_access_state: Option<TenantAccessState>,
     /// With the revision of the record that it was set up for.
     service: Option<(u64, TenantService)>,
     /// The customer key and the version of the tenant key that were last unwrapped.
@@ -66,7 +66,7 @@ impl Monitor {
             tenant,
             policy,
             machine: TenantMachine::new(policy),
-            last_stance: None,
+            last_access_state: None,
             service: None,
             unwrapped: None,
             failures: 0,
@@ -141,7 +141,7 @@ impl Monitor {
             record.name
         );
         self.lock(DocumentError::new(ErrorCode::TenantKeyUnavailable, why)).await;
-        self.note(TenantStance::Unavailable, obstacle, 0);
+        self.note(TenantAccessState::Unavailable, obstacle, 0);
         self.policy.interval / 2
     }
 
@@ -160,7 +160,8 @@ impl Monitor {
 
     async fn unwrap(&mut self, record: &TenantRecord, revision: u64, began: Instant) -> Duration {
         // A report can have waited for the probe before this one.
-        let is_told = self.tenant.status.lock().told.is_some_and(|told| began < told + 2 * PROBE_LIMIT);
+        let is_reported =
+            self.tenant.status.lock().reported.is_some_and(|reported| began < reported + 2 * PROBE_LIMIT);
         let Probe { verdict, error, key, is_stale } = match self.service(record, revision) {
             Ok(service) => service.probe(record).await,
             Err(error) => Probe::failed(error),
@@ -168,30 +169,35 @@ impl Monitor {
         if record.key != MANAGED_KEY {
             metrics::counter!(TENANT_PROBES, "verdict" => verdict_name(verdict)).increment(1);
         }
-        let mut pause = self.machine.probed(verdict, is_told);
+        let mut pause = self.machine.probed(verdict, is_reported);
         let key = key.filter(|_| {
             verdict != Verdict::Denied && !error.as_ref().is_some_and(KmsError::is_unexplained_refusal)
         });
         if key.is_some() {
             self.machine.unwrapped();
         }
-        let stance = self.machine.stance();
-        match key.filter(|_| stance == TenantStance::Granted).map(|key| self.take_key(record, key)) {
+        let access_state = self.machine.access_state();
+        match key.filter(|_| access_state == TenantAccessState::Granted).map(|key| self.take_key(record, key))
+        {
             Some(true) if is_stale => self.start_rewrap(record, revision),
             Some(true) => {}
             Some(false) => pause = pause.min(self.policy.retry_min),
-            None if stance == TenantStance::Granted => {}
+            None if access_state == TenantAccessState::Granted => {}
             None => {
                 self.rewrapping.abort_all();
-                self.lock(refusal(&record.name, stance, error.as_ref().map_or("", |error| &error.code)))
-                    .await;
+                self.lock(refusal(
+                    &record.name,
+                    access_state,
+                    error.as_ref().map_or("", |error| &error.code),
+                ))
+                .await;
             }
         }
         let problem = error.as_ref().map(ToString::to_string).unwrap_or_default();
-        self.audit(&record.name, stance, &problem);
+        self.audit(&record.name, access_state, &problem);
         self.set_alerts(&record.name, verdict, error.as_ref());
         let denied_version = if self.machine.has_confirmed() { record.key_version } else { 0 };
-        self.note(stance, problem, denied_version);
+        self.note(access_state, problem, denied_version);
         pause
     }
 
@@ -229,22 +235,22 @@ impl Monitor {
     }
 
     /// Records a change of the stance.
-    fn audit(&self, tenant: &str, stance: TenantStance, problem: &str) {
+    fn audit(&self, tenant: &str, access_state: TenantAccessState, problem: &str) {
         // The alert remembers a revocation while the tenant is idle.
         let was_revoked = self.keys.tenants.alerts.lock().has(AlertKind::TenantRevoked, self.tenant.id);
-        let before = self.last_stance.or(was_revoked.then_some(TenantStance::Revoked));
-        if before == Some(stance) {
+        let before = self.last_access_state.or(was_revoked.then_some(TenantAccessState::Revoked));
+        if before == Some(access_state) {
             return;
         }
-        let detail = match stance {
-            TenantStance::Granted if was_revoked => TENANT_GRANTED_AGAIN.to_owned(),
-            TenantStance::Granted => "this member has its key".to_owned(),
-            TenantStance::Revoked => format!("{TENANT_REVOKED}: {problem}"),
-            TenantStance::Unavailable => format!("locked, because its key can't be reached: {problem}"),
+        let detail = match access_state {
+            TenantAccessState::Granted if was_revoked => TENANT_GRANTED_AGAIN.to_owned(),
+            TenantAccessState::Granted => "this member has its key".to_owned(),
+            TenantAccessState::Revoked => format!("{TENANT_REVOKED}: {problem}"),
+            TenantAccessState::Unavailable => format!("locked, because its key can't be reached: {problem}"),
         };
         tracing::info!(tenant, detail, "a tenant's key");
         // Otherwise every start would write a line for each tenant.
-        if before.is_some() || stance != TenantStance::Granted {
+        if before.is_some() || access_state != TenantAccessState::Granted {
             store::audit(&self.keys, tenant, detail);
         }
     }
@@ -264,7 +270,7 @@ impl Monitor {
         let text = |what: &str| {
             Some(format!("the key of the tenant {tenant} {what}: {}", error.without_request_id()))
         };
-        if self.machine.stance() == TenantStance::Revoked {
+        if self.machine.access_state() == TenantAccessState::Revoked {
             set(AlertKind::TenantRevoked, text("is revoked"));
         } else if error.is_unexplained_refusal() {
             set(AlertKind::TenantKeyRefused, text("is refused for an unknown reason"));
@@ -291,9 +297,9 @@ impl Monitor {
         drop(spawn_blocking(move || engine.tenants().lock(id, refusal)).await);
     }
 
-    fn note(&mut self, stance: TenantStance, mut problem: String, denied_version: u32) {
+    fn note(&mut self, access_state: TenantAccessState, mut problem: String, denied_version: u32) {
         problem.truncate(problem.floor_char_boundary(MAX_PROBLEM_BYTES));
-        self.last_stance = Some(stance);
+        self.last_access_state = Some(access_state);
         let mut status = self.tenant.status.lock();
         status.problem = problem;
         status.denied_version = denied_version;
@@ -307,9 +313,9 @@ impl Monitor {
 }
 
 /// What applications are told. It has the service's code, but not its text, which can name accounts and hosts.
-fn refusal(tenant: &str, stance: TenantStance, service_code: &str) -> DocumentError {
-    let (code, what, until) = match stance {
-        TenantStance::Revoked => {
+fn refusal(tenant: &str, access_state: TenantAccessState, service_code: &str) -> DocumentError {
+    let (code, what, until) = match access_state {
+        TenantAccessState::Revoked => {
             (ErrorCode::TenantKeyRevoked, "is revoked", "the key's owner allows its use again")
         }
         _ => (ErrorCode::TenantKeyUnavailable, "can't be reached", "its key service answers this member"),

@@ -68,7 +68,7 @@ pub(super) struct KeyStatus {
     /// The version of the tenant key whose denial this member's own probes have confirmed; 0: none.
     pub(super) denied_version: u32,
     /// When a peer last reported a confirmed denial of the present version.
-    pub(super) told: Option<Instant>,
+    pub(super) reported: Option<Instant>,
     /// Set from the decision to lock until the key is taken again: how many reviews have still found the key in memory.
     pub(super) lingered: Option<u32>,
     /// The state that was last shown, and since when.

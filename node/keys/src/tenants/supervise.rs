@@ -205,8 +205,8 @@ fn hear(
         .for_each(|id| serving.engine.tenants().refuse_writes(*id, None));
     for tenant in earlier.union(reported).filter_map(|id| keys.tenants.get(*id)) {
         let version = tenant.record.lock().0.key_version;
-        let told = (version > 0 && denied.contains(&(tenant.id.0, version))).then(Instant::now);
-        if std::mem::replace(&mut tenant.status.lock().told, told).is_none() && told.is_some() {
+        let denied_at = (version > 0 && denied.contains(&(tenant.id.0, version))).then(Instant::now);
+        if std::mem::replace(&mut tenant.status.lock().reported, denied_at).is_none() && denied_at.is_some() {
             tenant.probe.notify_one();
         }
         let refusal = full.get(&tenant.id.0).map(|peer| {

@@ -20,7 +20,7 @@ mod heartbeats;
 mod network;
 mod peer;
 mod peer_error;
-mod recall;
+mod peer_record;
 mod receive_append;
 mod receive_copy;
 mod receive_snapshot;
@@ -35,7 +35,7 @@ mod tests;
 
 pub use network::Network;
 pub use peer::Peer;
-pub use recall::{RecallError, ask_recall};
+pub use peer_record::{PeerRecordError, ask_peer_record};
 pub use receive_snapshot::SNAPSHOTS_RECEIVED;
 pub use route::{Route, RouteError};
 pub use service::RaftService;

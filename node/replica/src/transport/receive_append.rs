@@ -125,15 +125,15 @@ async fn heartbeat(member: &Member, raft: &Raft, request: AppendEntriesRequest<T
     let vote = request.vote;
     let prev = request.prev_log_id;
     let mut appended = pin!(raft.append_entries(request));
-    let (tell, told) = oneshot::channel();
+    let (notify, reported) = oneshot::channel();
     // Raft processes messages in order, so this one returns the result of the heartbeat.
     let taken = async {
         let ask = move |follows: bool| {
             // The caller may have disconnected.
-            let _ = tell.send(follows);
+            let _ = notify.send(follows);
         };
         raft.external_request(move |state| ask(*state.vote_ref() == vote)).await.ok()?;
-        told.await.ok()
+        reported.await.ok()
     };
     tokio::select! {
         biased;

@@ -204,7 +204,7 @@ impl RaftRpc for RaftService {
         if about != from {
             return Err(Status::failed_precondition("a member asks what is remembered of itself"));
         }
-        Ok(Response::new(self.member.recall(about).into()))
+        Ok(Response::new(self.member.peer_record(about).into()))
     }
 }
 

@@ -221,12 +221,13 @@ mod tests {
 
     #[test]
     fn former_members_are_remembered_and_told_but_only_members_are_believed() {
-        let mut told = KnownKeys::new(key(2, 1), PeerKeys::default());
-        told.note_seen([(3, 10), (3, 20), (4, 30)].map(|(member_id, index)| SeenMember { member_id, index }));
+        let mut reported = KnownKeys::new(key(2, 1), PeerKeys::default());
+        reported
+            .note_seen([(3, 10), (3, 20), (4, 30)].map(|(member_id, index)| SeenMember { member_id, index }));
         let mut known = KnownKeys::new(key(1, 1), keys(&[key(2, 1)], true));
-        known.learn(2, &told.statement(), &[public(2, 1)], &[].into());
+        known.learn(2, &reported.statement(), &[public(2, 1)], &[].into());
         assert!(!known.was_member_before(3, 20));
-        known.learn(2, &told.statement(), &[public(2, 1)], &[2].into());
+        known.learn(2, &reported.statement(), &[public(2, 1)], &[2].into());
         let mut known = KnownKeys::new(key(1, 1), known.stored());
         assert_eq!([3, 4, 5].map(|member| known.was_member_before(member, 20)), [true, false, false]);
         known.note_seen((100..400).map(|id| SeenMember { member_id: id, index: id }));

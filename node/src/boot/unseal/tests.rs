@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Calls of Encrypt and Decrypt in each Region.
 #[derive(Default)]
@@ -71,7 +71,7 @@ impl Scene {
             KmsTurn::Answer
         }));
         let unseal = unseal(dir.path(), &kms, &cmk, &[&home, &away]);
-        timeout(PATIENCE, unseal.until_unsealed(false)).await.unwrap().unwrap();
+        timeout(TIMEOUT, unseal.until_unsealed(false)).await.unwrap().unwrap();
         Self { dir, admin, kms, calls, cmk, home, away, unseal }
     }
 
@@ -100,7 +100,7 @@ impl Scene {
     }
 
     async fn reached(&self, what: &str, condition: impl Fn() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !condition() {
             assert!(Instant::now() < deadline, "waited in vain: {what}");
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -112,7 +112,7 @@ impl Scene {
 async fn an_outage_at_home_sends_to_another_region() {
     let scene = Scene::new().await;
     scene.admin.outage(scene.home()).unwrap();
-    let unsealed = timeout(PATIENCE, scene.unseal.until_unsealed(true)).await.unwrap().unwrap();
+    let unsealed = timeout(TIMEOUT, scene.unseal.until_unsealed(true)).await.unwrap().unwrap();
     assert_eq!(unsealed.unsealing.region, scene.away);
 }
 
@@ -144,7 +144,7 @@ async fn an_outage_after_a_denial_at_home_does_not() {
     scene.home_asked(3).await;
     assert!(!asking.is_finished(), "it is still denied");
     scene.admin.enable(&scene.cmk).unwrap();
-    let unsealed = timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    let unsealed = timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert_eq!(&unsealed.unsealing.region, scene.home());
     assert_eq!(scene.calls.away.load(Ordering::SeqCst), 0);
 }
@@ -175,7 +175,7 @@ async fn a_restart_does_not_forget_that_home_had_denied() {
     assert_eq!(restarted.keys.access.may_change(away).unwrap_err().help(), "CK0034");
     scene.admin.restore(scene.home()).unwrap();
     scene.admin.enable(&scene.cmk).unwrap();
-    timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert!(!marker.exists());
 }
 
@@ -223,7 +223,7 @@ async fn a_home_that_was_silent_for_too_long_is_not_gone_round_at_a_start() {
     assert!(!asking.is_finished());
     assert_eq!(scene.calls.away.load(Ordering::SeqCst), 0, "no other Region was asked");
     scene.admin.restore(scene.home()).unwrap();
-    let unsealed = timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    let unsealed = timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert_eq!(&unsealed.unsealing.region, scene.home());
 }
 
@@ -245,11 +245,11 @@ async fn an_operators_choice_is_tried_at_once_and_survives_a_restart() {
     assert!(refused.r#override.is_none());
     let accepted = kms_override(&single.keys, "ada", request("eu-west-1")).await.unwrap();
     assert_eq!(accepted.findings, []);
-    let unsealed = timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    let unsealed = timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert_eq!(unsealed.unsealing.region, scene.away);
     let restarted = scene.with_regions(&[scene.home()]);
     assert_eq!(restarted.keys.access.choice().unwrap().region, scene.away);
-    timeout(PATIENCE, restarted.until_unsealed(true)).await.unwrap().unwrap();
+    timeout(TIMEOUT, restarted.until_unsealed(true)).await.unwrap().unwrap();
     // It ends with the next settings that say something of Regions.
     let key = &restarted.keys.access;
     let policy = SettingsRecord { version: 1, ..SettingsRecord::clone(&key.settings()) };
@@ -282,7 +282,7 @@ async fn a_keystore_under_another_key_waits_for_somebody_to_vouch() {
     assert_eq!(scene.calls.home.load(Ordering::SeqCst), before, "nothing was unwrapped");
     let right = KmsOverrideRequest { trust_cmk_arn: scene.cmk.to_string(), ..KmsOverrideRequest::default() };
     kms_override(keys, "ada", right).await.unwrap();
-    timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -302,6 +302,6 @@ async fn a_standby_key_from_the_disk_is_used_only_when_it_is_confirmed() {
     scene.home_asked(3).await;
     assert_eq!(scene.calls.away.load(Ordering::SeqCst), before, "it was not asked");
     restarted.keys.access.trust(standby, "ada");
-    let unsealed = timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    let unsealed = timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert!(unsealed.unsealing.region.is_standby());
 }

@@ -8,7 +8,7 @@ use coffer_access::AccessSettings;
 use super::{PASSWORD, Secured, granted};
 use crate::tests::commands::batch;
 use crate::tests::mongo::session;
-use crate::tests::{PATIENCE, insert};
+use crate::tests::{TIMEOUT, insert};
 
 fn roles(command: &str, user: &str, role: &str) -> Document {
     doc! { command: user, "roles": granted(&[role]), "$db": "admin" }
@@ -69,7 +69,7 @@ async fn a_follower_applies_revocations_and_stops_reading_when_it_is_out_of_touc
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, refused).await.unwrap();
+    tokio::time::timeout(TIMEOUT, refused).await.unwrap();
     secured.set.stop().await;
 }
 

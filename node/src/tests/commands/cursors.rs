@@ -67,13 +67,13 @@ async fn nobody_is_refused_because_cursors_were_left_open() {
         async |commands: &Commands| batch(&commands.ok(doc! { "find": "rows", "batchSize": 1 }).await).1;
     let gone = async |id: i64| one.run(more(id, 1)).await.unwrap_err();
     let ids = [open(&one).await, open(&one).await, open(&one).await];
-    let told = gone(ids[0]).await;
-    assert_eq!((code(&told), told.code()), (43, tonic::Code::NotFound));
-    assert!(told.message().contains("max_client_cursors"), "{told}");
+    let reported = gone(ids[0]).await;
+    assert_eq!((code(&reported), reported.code()), (43, tonic::Code::NotFound));
+    assert!(reported.message().contains("max_client_cursors"), "{reported}");
     open(&another).await;
     open(&another).await;
-    let told = gone(ids[1]).await;
-    assert!(told.message().contains("max_open_cursors"), "{told}");
+    let reported = gone(ids[1]).await;
+    assert!(reported.message().contains("max_open_cursors"), "{reported}");
     assert_eq!(batch(&one.ok(more(ids[2], 1)).await).0, [doc! { "_id": 2 }]);
     set.stop().await;
 }
@@ -87,8 +87,8 @@ async fn idle_cursors_are_closed() {
     let id = batch(&commands.ok(doc! { "find": "rows", "batchSize": 1 }).await).1;
     let open = &set.leader().await.commands.open_cursors;
     until("it is closed", || async { open.count() == 0 }).await;
-    let told = commands.run(more(id, 1)).await.unwrap_err();
-    assert!(told.message().contains("cursor_timeout"), "{told}");
+    let reported = commands.run(more(id, 1)).await.unwrap_err();
+    assert!(reported.message().contains("cursor_timeout"), "{reported}");
     set.stop().await;
 }
 

@@ -15,7 +15,7 @@ use coffer_replica::{Deadline, GivenUp, Limits, propose_system};
 use coffer_storage::{AggregateQuery, FindQuery};
 
 use super::{Commands, ReplicaSet, SHOP, TestMember, batch, code, limits, until};
-use crate::tests::PATIENCE;
+use crate::tests::TIMEOUT;
 
 /// Runs a pipeline over the collection `rows`; the reply has no rows if it writes.
 async fn run(commands: &Commands, pipeline: Vec<Document>) -> Result<Vec<Document>, i32> {
@@ -75,7 +75,7 @@ async fn run_with(leader: &TestMember, target: &str, meanwhile: impl AsyncFnOnce
     let rows = OutputRows {
         cursor: Some(engine.queries().aggregate(AggregateQuery::new(database, "rows", vec![])).unwrap()),
         context: context.clone(),
-        deadline: Deadline::after(PATIENCE),
+        deadline: Deadline::after(TIMEOUT),
         variables: variables.clone(),
         memory: context.member.requests().memory().hold(0),
         _given_up: GivenUp::default(),
@@ -84,7 +84,7 @@ async fn run_with(leader: &TestMember, target: &str, meanwhile: impl AsyncFnOnce
     let writing = tokio::spawn(async move {
         let write =
             |mut write: Write| async move { write_rows(&mut write, rows, &output, SHOP, false).await };
-        write::begin(&context, Deadline::after(PATIENCE), None, 0, write).await
+        write::begin(&context, Deadline::after(TIMEOUT), None, 0, write).await
     });
     let begun = || {
         engine.catalogs().list_collections(database).unwrap().iter().any(|one| one.name.starts_with("tmp."))
@@ -136,7 +136,7 @@ async fn what_an_earlier_leader_left_is_dropped() {
     let name = temporary_collection(leader.term(), 1);
     let create =
         Action::CreateCollection(CreateCollection { database_id, name, options: None, ..Default::default() });
-    propose_system(&serving, create, PATIENCE).await.unwrap();
+    propose_system(&serving, create, TIMEOUT).await.unwrap();
     drop(serving);
     let count = async |commands: &Commands| batch(&commands.ok(doc! { "listCollections": 1 }).await).0.len();
     assert_eq!(count(&commands).await, 2);

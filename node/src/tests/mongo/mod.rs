@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::PATIENCE;
+use super::TIMEOUT;
 
 const MORE_TO_COME: u32 = 1 << 1;
 const EXHAUST_ALLOWED: u32 = 1 << 16;
@@ -40,7 +40,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
 
     /// The flags and the document of the next reply.
     pub async fn receive(&mut self) -> io::Result<(u32, Document)> {
-        let length = timeout(PATIENCE, self.0.read_u32_le()).await.expect("a reply, or the end")?;
+        let length = timeout(TIMEOUT, self.0.read_u32_le()).await.expect("a reply, or the end")?;
         let mut rest = vec![0; length as usize - 4];
         self.0.read_exact(&mut rest).await?;
         Ok((

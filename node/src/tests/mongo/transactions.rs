@@ -90,9 +90,9 @@ async fn a_client_that_has_gone_blocks_only_its_documents_and_only_until_the_lim
     wire.ok(first(1, 1, increment("shop", 1))).await;
     waiting.send(0, increment("shop", 1)).await.unwrap();
     assert_eq!(wire.code(first(2, 1, increment("shop", 2))).await, 462);
-    let mut impatient = increment("shop", 1);
-    impatient.insert("maxTimeMS", 50);
-    assert_eq!(wire.code(impatient).await, 50);
+    let mut short_timeout = increment("shop", 1);
+    short_timeout.insert("maxTimeMS", 50);
+    assert_eq!(wire.code(short_timeout).await, 50);
     wire.ok(increment("shop", 2)).await;
     assert_eq!(
         wire.code(within(1, 1, doc! { "find": "rows" })).await,

@@ -79,7 +79,7 @@ pub fn create(
             }
         };
         databases.map_mut().insert(slot);
-        owner.iter().for_each(|tenant| databases.custody(TenantId(tenant.id)).request_review());
+        owner.iter().for_each(|tenant| databases.key_state(TenantId(tenant.id)).request_review());
     }
     let record = DatabaseRecord {
         format: wire::FORMAT,
@@ -101,12 +101,13 @@ fn create_of_tenant(
     id: DatabaseId,
     tenant: TenantId,
 ) -> Result<DatabaseSlot, StorageError> {
-    let custody = databases.custody(tenant);
-    let key_version = custody.key().map_or(0, |key| key.sealing_version());
+    let key_state = databases.key_state(tenant);
+    let key_version = key_state.key().map_or(0, |key| key.sealing_version());
     databases
         .keyring()
         .create_tenant_database(id, TenantMark { id: tenant, key_version, conversion: None })?;
-    let slot = DatabaseSlot::locked(CheckpointDatabase { database_id: id.0, ..Default::default() }, custody);
+    let slot =
+        DatabaseSlot::locked(CheckpointDatabase { database_id: id.0, ..Default::default() }, key_state);
     slot.lock().into_iter().filter(|_| key_version > 0).for_each(Lock::unlock);
     Ok(slot)
 }

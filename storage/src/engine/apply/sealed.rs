@@ -55,8 +55,8 @@ pub fn apply(
     }
     let applied_end = slot.applied_end();
     lock.backlog().append(applied_end, entry.0, entry.1, sealed);
-    lock.custody.want_for_backlog();
-    lock.custody.request_review();
+    lock.key_state.want_for_backlog();
+    lock.key_state.request_review();
     batch.touched.add_unread(database);
     Ok(CommandResult { database_id: database.0, ..CommandResult::default() })
 }

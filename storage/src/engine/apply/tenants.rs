@@ -181,16 +181,16 @@ fn seal(
     }
     batch.write()?;
     instance.flush()?;
-    databases.exports().remove_with_lock_held(|name| name.database == slot.id())?;
+    databases.source_snapshots().remove_with_lock_held(|name| name.database == slot.id())?;
     databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
-    let lock = Lock::new(databases.custody(tenant), BacklogNote::default());
+    let lock = Lock::new(databases.key_state(tenant), BacklogNote::default());
     instance.report_damage_to(&lock.damage);
-    lock.custody.want();
-    if let Some(key) = lock.custody.key() {
+    lock.key_state.want();
+    if let Some(key) = lock.key_state.key() {
         instance.take_tenant_key(&key, databases.opener());
         lock.unlock();
     }
     databases.map_mut().convert(slot, lock);
-    databases.custody(tenant).request_review();
+    databases.key_state(tenant).request_review();
     Ok(())
 }

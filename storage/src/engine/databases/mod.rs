@@ -3,8 +3,7 @@
 //! Invariant: the set, and whether a database is closed, change only under `structure`.
 
 mod checkpoint;
-mod custody;
-mod exports;
+mod key_state;
 mod names;
 mod note;
 mod parallel;
@@ -14,6 +13,7 @@ mod reclaim;
 mod signals;
 mod slot;
 mod snapshot;
+mod source_snapshots;
 mod tenants;
 
 use std::{
@@ -31,8 +31,7 @@ use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 pub use self::{
-    custody::{Custody, Lock, OPENING_LIMIT},
-    exports::{EXPORTS_DIR, ExportName},
+    key_state::{Lock, OPENING_LIMIT, TenantKeyState},
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
@@ -40,11 +39,12 @@ pub use self::{
     signals::{Signals, TenantQueue},
     slot::{DatabaseSlot, LatePin},
     snapshot::ReadSnapshot,
+    source_snapshots::{SOURCE_SNAPSHOTS_DIR, SourceSnapshotName},
     tenants::REPAIR_MARKER,
 };
 use self::{
-    exports::{ExportUses, Exports},
     publication::Publication,
+    source_snapshots::{SourceSnapshotUses, SourceSnapshots},
 };
 use crate::{
     DiskSpace, LogStore, StorageOptions,
@@ -82,7 +82,7 @@ pub struct Databases {
     generation_turn: RwLock<()>,
     /// Held while entries are applied and not yet published. Taken before `structure`.
     apply_turn: Mutex<()>,
-    custodies: Mutex<HashMap<TenantId, Arc<Custody>>>,
+    key_states: Mutex<HashMap<TenantId, Arc<TenantKeyState>>>,
     has_tenants: AtomicBool,
     signals: Arc<Signals>,
     /// The newest that were read.
@@ -91,7 +91,7 @@ pub struct Databases {
     last_at_start: Option<LogId>,
     /// No new rewrites.
     stopping: AtomicBool,
-    export_uses: ExportUses,
+    source_snapshot_uses: SourceSnapshotUses,
     /// Whether a checkpoint would delete the files of a backlog that was applied.
     wants_checkpoint: AtomicBool,
 }
@@ -111,13 +111,13 @@ impl Databases {
             structure: Mutex::new(()),
             generation_turn: RwLock::new(()),
             apply_turn: Mutex::new(()),
-            custodies: Mutex::default(),
+            key_states: Mutex::default(),
             has_tenants: AtomicBool::new(false),
             signals: Arc::default(),
             tenant_records: Mutex::default(),
             last_at_start: log.last_log_id(),
             stopping: AtomicBool::new(false),
-            export_uses: ExportUses::default(),
+            source_snapshot_uses: SourceSnapshotUses::default(),
             wants_checkpoint: AtomicBool::new(false),
         }
     }
@@ -126,8 +126,8 @@ impl Databases {
         &self.options
     }
 
-    pub(crate) fn exports(&self) -> Exports<'_> {
-        Exports::of(self)
+    pub(crate) fn source_snapshots(&self) -> SourceSnapshots<'_> {
+        SourceSnapshots::of(self)
     }
 
     pub(crate) fn opener(&self) -> &Opener {
@@ -369,7 +369,7 @@ impl Databases {
             slot.end(&remains);
         }
         self.forget_closed_versions();
-        self.exports().remove_with_lock_held(|name| name.database == id)?;
+        self.source_snapshots().remove_with_lock_held(|name| name.database == id)?;
         self.keyring.drop_database(id, log_id.index)?;
         remains.remove()
     }

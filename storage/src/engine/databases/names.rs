@@ -81,13 +81,13 @@ impl DatabaseMap {
 
     /// Adds a database.
     pub fn insert(&mut self, slot: DatabaseSlot) {
-        self.of_tenants.extend(slot.lock().map(|lock| (lock.custody.id(), slot.id())));
+        self.of_tenants.extend(slot.lock().map(|lock| (lock.key_state.id(), slot.id())));
         self.slots.insert(slot.id(), Arc::new(slot));
     }
 
     /// Makes one of its databases a tenant's.
     pub(crate) fn convert(&mut self, slot: &DatabaseSlot, lock: Lock) {
-        self.of_tenants.insert((lock.custody.id(), slot.id()));
+        self.of_tenants.insert((lock.key_state.id(), slot.id()));
         slot.convert(lock);
     }
 
@@ -95,7 +95,7 @@ impl DatabaseMap {
     pub fn remove(&mut self, id: DatabaseId) -> Option<Arc<DatabaseSlot>> {
         let slot = self.slots.remove(&id)?;
         if let Some(lock) = slot.lock() {
-            self.of_tenants.remove(&(lock.custody.id(), id));
+            self.of_tenants.remove(&(lock.key_state.id(), id));
         }
         Some(slot)
     }

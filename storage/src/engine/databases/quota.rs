@@ -48,7 +48,7 @@ pub struct QuotaWaiver {
 /// Replaces any earlier waiver for this tenant.
 pub fn waive_quota(databases: &Databases, tenant: TenantId) -> QuotaWaiver {
     let held = Arc::new(());
-    *databases.custody(tenant).quota_waiver.lock() = Arc::downgrade(&held);
+    *databases.key_state(tenant).quota_waiver.lock() = Arc::downgrade(&held);
     QuotaWaiver { _held: held }
 }
 
@@ -72,16 +72,16 @@ fn bytes_of(databases: &Databases, slot: &DatabaseSlot) -> u64 {
 /// `DiskFull`: it is a tenant's that has reached its quota.
 pub fn check_quota(databases: &Databases, database: DatabaseId) -> Result<(), StorageError> {
     let Ok(slot) = databases.map().get(database) else { return Ok(()) };
-    let Some(custody) = slot.lock().map(|lock| &lock.custody) else { return Ok(()) };
-    if custody.quota_waiver.lock().strong_count() > 0 {
+    let Some(key_state) = slot.lock().map(|lock| &lock.key_state) else { return Ok(()) };
+    if key_state.quota_waiver.lock().strong_count() > 0 {
         return Ok(());
     }
-    let known = custody.measurement.lock().clone().filter(|known| known.taken.elapsed() < MEASUREMENT_LIFE);
+    let known = key_state.measurement.lock().clone().filter(|known| known.taken.elapsed() < MEASUREMENT_LIFE);
     let measurement = match known {
         Some(known) => known,
         None => {
             let measured = measure(databases, database)?;
-            custody.measurement.lock().insert(measured).clone()
+            key_state.measurement.lock().insert(measured).clone()
         }
     };
     measurement.refusal.map_or(Ok(()), |refusal| Err(StorageError::DiskFull(refusal)))
@@ -110,7 +110,7 @@ pub(super) fn compact_if_over_quota(slot: &DatabaseSlot, instance: &DatabaseInst
     let began = Instant::now();
     let writes_end = instance.writes_end();
     let is_due = |last: Compaction| last.writes_end != writes_end && last.rests_until <= began;
-    if lock.custody.measurement.lock().as_ref().is_some_and(is_over)
+    if lock.key_state.measurement.lock().as_ref().is_some_and(is_over)
         && lock.quota_compaction.lock().is_none_or(is_due)
     {
         compact(instance.db());

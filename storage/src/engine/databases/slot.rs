@@ -19,7 +19,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CheckpointDatabase;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
-use super::custody::{Custody, Lock};
+use super::key_state::{Lock, TenantKeyState};
 use crate::{
     error::StorageError,
     instance::{DatabaseInstance, Pinned, Remains, RemainsCell},
@@ -63,8 +63,8 @@ impl DatabaseSlot {
     }
 
     /// A tenant's database, described by `note`: closed and locked.
-    pub(crate) fn locked(note: CheckpointDatabase, custody: Arc<Custody>) -> Self {
-        Self { lock: Lock::new(custody, note.backlog.unwrap_or_default()).into(), ..Self::closed(note) }
+    pub(crate) fn locked(note: CheckpointDatabase, key_state: Arc<TenantKeyState>) -> Self {
+        Self { lock: Lock::new(key_state, note.backlog.unwrap_or_default()).into(), ..Self::closed(note) }
     }
 
     fn new(note: CheckpointDatabase, instance: Option<Arc<DatabaseInstance>>) -> Self {

@@ -9,13 +9,13 @@ use coffer_keyring::{DatabaseId, KeyOwner, TenantId};
 use coffer_proto::internal::v1::{CheckpointDatabase, SealedSection, command::Action};
 use openraft::EntryPayload;
 
-use super::{Custody, DatabaseSlot, Databases, Lock, OPENING_LIMIT, Signals};
+use super::{DatabaseSlot, Databases, Lock, OPENING_LIMIT, Signals, TenantKeyState};
 use crate::{
+    encrypted_fs::KeySource,
     engine::{records::TenantRecords, state::State},
     error::StorageError,
     instance::{Backlog, BacklogFiles, DatabaseInstance, RepairStage, RingKeys, opener::instance_name},
     raft_types::LogId,
-    sealed_fs::KeySource,
 };
 
 /// An empty file in the directory of a database whose files a repair is replacing. After a crash, it shows that the files, the
@@ -33,7 +33,7 @@ impl Databases {
 
     /// Whose a database is; `None` if it is no tenant's.
     pub fn tenant_of(&self, id: DatabaseId) -> Option<TenantId> {
-        Some(self.map().get(id).ok()?.lock()?.custody.id())
+        Some(self.map().get(id).ok()?.lock()?.key_state.id())
     }
 
     /// Whether a database is locked, and all its writes are known to be from before the wall time `wall_ms`.
@@ -48,15 +48,15 @@ impl Databases {
     pub(in crate::engine) fn takes_writes(&self, id: DatabaseId) -> bool {
         self.map()
             .get(id)
-            .is_ok_and(|slot| slot.lock().is_none_or(|lock| lock.custody.check_writable().is_ok()))
+            .is_ok_and(|slot| slot.lock().is_none_or(|lock| lock.key_state.check_writable().is_ok()))
     }
 
     /// Has the key of a database's idle tenant fetched, and waits until the database is unlocked or refused. Blocks.
     pub fn wake(&self, id: DatabaseId) {
         let Ok(slot) = self.map().get(id) else { return };
         if let Some(lock) = slot.lock() {
-            lock.custody.want();
-            lock.custody.wait_while(Instant::now() + OPENING_LIMIT, || lock.is_opening());
+            lock.key_state.want();
+            lock.key_state.wait_while(Instant::now() + OPENING_LIMIT, || lock.is_opening());
         }
     }
 
@@ -66,12 +66,12 @@ impl Databases {
     }
 
     /// The key of a tenant on this member.
-    pub(in crate::engine) fn custody(&self, tenant: TenantId) -> Arc<Custody> {
+    pub(in crate::engine) fn key_state(&self, tenant: TenantId) -> Arc<TenantKeyState> {
         self.has_tenants.store(true, Ordering::Relaxed);
-        self.custodies
+        self.key_states
             .lock()
             .entry(tenant)
-            .or_insert_with(|| Custody::new(tenant, self.signals.clone()))
+            .or_insert_with(|| TenantKeyState::new(tenant, self.signals.clone()))
             .clone()
     }
 
@@ -97,17 +97,17 @@ impl Databases {
     }
 
     /// Forgets a tenant that was removed.
-    pub(in crate::engine) fn forget_custody(&self, tenant: TenantId) {
-        self.custodies.lock().remove(&tenant);
+    pub(in crate::engine) fn forget_key_state(&self, tenant: TenantId) {
+        self.key_states.lock().remove(&tenant);
     }
 
     /// The locked slot for a database that the keystore says is a tenant's.
     pub(crate) fn tenant_slot(&self, note: CheckpointDatabase) -> Option<DatabaseSlot> {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id))?;
-        let custody = self.custody(mark.id);
-        let slot = DatabaseSlot::locked(self.with_conversion(note), custody.clone());
+        let key_state = self.key_state(mark.id);
+        let slot = DatabaseSlot::locked(self.with_conversion(note), key_state.clone());
         if slot.has_work() || mark.conversion.is_some_and(|conversion| conversion.has_earlier_files) {
-            custody.want();
+            key_state.want();
         }
         Some(slot)
     }
@@ -232,7 +232,7 @@ impl Databases {
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
         assert!(self.keyring.encryption_enabled(), "a member without encryption takes no tenant's key");
         let id = DatabaseId(note.database_id);
-        let held = lock.custody.key().ok_or_else(|| lock.refusal())?;
+        let held = lock.key_state.key().ok_or_else(|| lock.refusal())?;
         self.check_no_repair_marker(id)?;
         let instance = self.open_with(id, Arc::new(OnceLock::from(held)), note.writes_end == 0)?;
         instance.report_damage_to(&lock.damage);

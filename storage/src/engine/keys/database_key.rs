@@ -10,13 +10,13 @@ use rocksdb::WriteOptions;
 
 use super::{DatabaseKeyProgress, StorageKeys};
 use crate::{
+    encrypted_fs::{EncryptedFile, sealed_files},
     engine::databases::DatabaseSlot,
     error::StorageError,
     instance::{
         DatabaseInstance, half_version,
         rewrite::{Leftovers, begin_new_files, compact, remove_unused},
     },
-    sealed_fs::{SealedFile, sealed_files},
 };
 
 /// The reason for waiting if only a view of an older state needs old files.
@@ -201,7 +201,7 @@ impl StorageKeys {
         Ok(NextStep::Compact)
     }
 
-    fn files_of(&self, id: DatabaseId) -> Result<Vec<SealedFile>, StorageError> {
+    fn files_of(&self, id: DatabaseId) -> Result<Vec<EncryptedFile>, StorageError> {
         let dir = self.databases.dir(id);
         let list = || sealed_files(&**self.databases.opener().disk(), &dir);
         // A read of a header can overlap with the write that adds the checksum to it.
@@ -222,10 +222,10 @@ fn begin_new_database_files(instance: &DatabaseInstance) -> Result<(), StorageEr
 }
 
 /// Whether a file still uses an older key than `newest`, which then can't be destroyed.
-pub(super) fn is_old(file: &SealedFile, newest: KeyVersion) -> bool {
+pub(super) fn is_old(file: &EncryptedFile, newest: KeyVersion) -> bool {
     file.key_version.is_none_or(|version| half_version(version) < newest)
 }
 
-pub(super) fn old_files(files: &[SealedFile], newest: KeyVersion) -> Vec<PathBuf> {
+pub(super) fn old_files(files: &[EncryptedFile], newest: KeyVersion) -> Vec<PathBuf> {
     files.iter().filter(|file| is_old(file, newest)).map(|file| file.path.clone()).collect()
 }

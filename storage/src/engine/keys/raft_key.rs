@@ -4,9 +4,9 @@ use coffer_keyring::{KeyOwner, KeyVersion};
 
 use super::{DropState, StorageKeys, database_key::old_files};
 use crate::{
+    encrypted_fs::sealed_files,
     engine::records::{ADMIN, last_drop},
     error::StorageError,
-    sealed_fs::sealed_files,
 };
 
 /// How many shredded drops are reported; older ones are removed.

@@ -17,7 +17,7 @@ pub fn writable_state(databases: &Databases, id: DatabaseId) -> Result<State, St
     let state = databases.state(id)?;
     if state.instance.tenant_key().is_some() {
         let slot = databases.map().get(id)?;
-        slot.lock().map_or(Ok(()), |lock| lock.custody.check_writable())?;
+        slot.lock().map_or(Ok(()), |lock| lock.key_state.check_writable())?;
     }
     Ok(state)
 }

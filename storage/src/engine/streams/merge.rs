@@ -90,8 +90,8 @@ impl<'a> Covered<'a> {
         // The keys of idle tenants are fetched side by side.
         let locks = written.iter().filter_map(|(_, slot)| slot.lock());
         let until = Instant::now() + OPENING_LIMIT;
-        locks.clone().for_each(|lock| lock.custody.want());
-        locks.for_each(|lock| lock.custody.wait_while(until, || lock.is_opening()));
+        locks.clone().for_each(|lock| lock.key_state.want());
+        locks.for_each(|lock| lock.key_state.wait_while(until, || lock.is_opening()));
         let states = written.into_iter().map(|(name, slot)| Ok((name, databases.state(slot.id())?)));
         let states = states.collect::<Result<_, StorageError>>()?;
         // Last, and as it is written: a name goes after the record of its drop, but before that is published.

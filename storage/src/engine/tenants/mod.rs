@@ -56,19 +56,19 @@ impl Tenants {
     /// with encryption off, and until the key that it gave up has left its memory.
     pub fn take_key(&self, key: TenantKey, sealing: u32) -> bool {
         assert!((1..=key.version()).contains(&sealing), "it has the version that it seals with");
-        let custody = self.databases.custody(key.tenant());
-        let before = custody.key_state();
-        match custody.key() {
+        let key_state = self.databases.key_state(key.tenant());
+        let before = key_state.state_and_version();
+        match key_state.key() {
             Some(held) => held.update(key, sealing),
             None if self.databases.keyring().encryption_enabled() => {
-                custody.take(|| HeldKey::new(key, sealing))
+                key_state.take(|| HeldKey::new(key, sealing))
             }
             None => {}
         }
-        if custody.key_state() != before {
-            custody.announce();
+        if key_state.state_and_version() != before {
+            key_state.announce();
         }
-        custody.key().is_some()
+        key_state.key().is_some()
     }
 
     /// Shares the key that `live` holds with these restored databases, which are locked when it gives that up.
@@ -76,18 +76,18 @@ impl Tenants {
     /// # Errors
     /// `Locked`: it has none.
     pub(super) fn borrow_key(&self, live: &Self, tenant: TenantId) -> Result<(), StorageError> {
-        self.databases.custody(tenant).set_borrowed(Some(live.fetch_key(tenant)?));
+        self.databases.key_state(tenant).set_borrowed(Some(live.fetch_key(tenant)?));
         Ok(())
     }
 
     /// A tenant's key, which is fetched if the tenant is idle. Blocks.
     fn fetch_key(&self, tenant: TenantId) -> Result<Arc<HeldKey>, StorageError> {
-        let custody = self.databases.custody(tenant);
-        custody.want();
-        custody.wait_while(Instant::now() + OPENING_LIMIT, || custody.is_undecided());
+        let key_state = self.databases.key_state(tenant);
+        key_state.want();
+        key_state.wait_while(Instant::now() + OPENING_LIMIT, || key_state.is_undecided());
         let why = "this member does not have the key of the database's tenant";
         let unknown = || DocumentError::new(ErrorCode::TenantKeyUnavailable, why);
-        custody.key().ok_or_else(|| StorageError::Locked(custody.refusal().unwrap_or_else(unknown)))
+        key_state.key().ok_or_else(|| StorageError::Locked(key_state.refusal().unwrap_or_else(unknown)))
     }
 
     /// Encrypts another key under a tenant's. Blocks.
@@ -136,7 +136,7 @@ impl Tenants {
     /// # Errors
     /// The disk fails.
     pub(super) fn return_key(&self, tenant: TenantId) -> Result<(), StorageError> {
-        self.databases.custody(tenant).set_borrowed(None);
+        self.databases.key_state(tenant).set_borrowed(None);
         for slot in self.slots(tenant) {
             slot.lock().into_iter().for_each(Lock::lock);
             self.databases.unload(&slot)?;
@@ -147,9 +147,9 @@ impl Tenants {
 
     /// Unlocks what it can of a tenant whose key this member has: [`Tenants::status`] tells the rest. Blocks.
     pub fn unlock(&self, tenant: TenantId) {
-        let custody = self.databases.custody(tenant);
-        let _turn = custody.turn();
-        let Some(key) = custody.key() else { return };
+        let key_state = self.databases.key_state(tenant);
+        let _turn = key_state.turn();
+        let Some(key) = key_state.key() else { return };
         let mut has_applied_files = false;
         for slot in self.slots(tenant) {
             let Some(lock) = slot.lock() else { continue };
@@ -166,7 +166,7 @@ impl Tenants {
                     ) => {}
                     Err(error) => lock.damage.record(&error),
                 }
-                custody.announce();
+                key_state.announce();
             }
             if !lock.is_locked() {
                 self.stop_on_fault(
@@ -180,24 +180,24 @@ impl Tenants {
             self.databases.request_checkpoint();
         }
         // Every successful probe ends here, hundreds of times a second, and must not wake all who wait for a change.
-        custody.request_review();
+        key_state.request_review();
     }
 
     /// Gives a tenant's key up, and closes its databases. Their requests get `refusal`. Blocks.
     ///
     /// The key leaves the memory with the last cursor or transaction that has read one: see [`TenantStatus::state`].
     pub fn lock(&self, tenant: TenantId, refusal: DocumentError) {
-        let custody = self.databases.custody(tenant);
+        let key_state = self.databases.key_state(tenant);
         let key = {
-            let _between_entries = custody.key().map(|_| self.databases.apply_turn());
-            let key = custody.give_up(refusal.clone());
+            let _between_entries = key_state.key().map(|_| self.databases.apply_turn());
+            let key = key_state.give_up(refusal.clone());
             self.slots(tenant).iter().filter_map(|slot| slot.lock()).for_each(Lock::lock);
             key
         };
-        custody.announce();
+        key_state.announce();
         let Some(key) = key else { return };
         // An unlock that runs ends at its next part.
-        let _turn = custody.turn();
+        let _turn = key_state.turn();
         let mut instances = Vec::new();
         for slot in self.slots(tenant) {
             let unloaded = self.databases.unload(&slot).map(|instance| instances.extend(instance));
@@ -214,39 +214,39 @@ impl Tenants {
     /// are all closed. Returns false if it is in use, or needed for a backlog. Whoever needs it again shows in [`Tenants::wanted`].
     /// Blocks.
     pub fn evict(&self, tenant: TenantId, since: Instant) -> bool {
-        let custody = self.databases.custody(tenant);
-        let _turn = custody.turn();
+        let key_state = self.databases.key_state(tenant);
+        let _turn = key_state.turn();
         let _between_entries = self.databases.apply_turn();
         // After a copy, thousands of tenants wait minutes for their turn to be unlocked. Nobody would ask for their keys again.
-        let awaits_unlock = custody.refusal().is_none()
+        let awaits_unlock = key_state.refusal().is_none()
             && self
                 .slots(tenant)
                 .iter()
                 .any(|slot| slot.is_locked() && !slot.is_damaged() && slot.has_work());
-        if awaits_unlock || !custody.evict(since) {
+        if awaits_unlock || !key_state.evict(since) {
             return false;
         }
         for slot in self.slots(tenant) {
             slot.lock().into_iter().for_each(Lock::lock);
             self.transactions.conflicts().forget_keys(slot.id());
         }
-        custody.announce();
+        key_state.announce();
         true
     }
 
     /// Notes a use of a tenant's key, which is fetched if it was evicted.
     pub fn want(&self, tenant: TenantId) {
-        self.databases.custody(tenant).want();
+        self.databases.key_state(tenant).want();
     }
 
     /// When a tenant's key was last wanted; `None` if not since it was evicted, or since the start.
     pub fn last_wanted(&self, tenant: TenantId) -> Option<Instant> {
-        self.databases.custody(tenant).last_wanted()
+        self.databases.key_state(tenant).last_wanted()
     }
 
     /// Whether an open database, a cursor or a restore holds a tenant's key.
     pub fn is_in_use(&self, tenant: TenantId) -> bool {
-        self.databases.custody(tenant).is_in_use()
+        self.databases.key_state(tenant).is_in_use()
     }
 
     /// The tenants that were wanted while this member had neither their key nor a verdict.
@@ -266,12 +266,12 @@ impl Tenants {
             tenant,
             DocumentError::new(ErrorCode::TenantKeyUnavailable, "the database's tenant was removed"),
         );
-        self.databases.forget_custody(tenant);
+        self.databases.forget_key_state(tenant);
     }
 
     /// Has this member, when it leads, refuse a tenant's writes, or take them again.
     pub fn refuse_writes(&self, tenant: TenantId, refusal: Option<DocumentError>) {
-        self.databases.custody(tenant).refuse_writes(refusal);
+        self.databases.key_state(tenant).refuse_writes(refusal);
     }
 
     /// Lets a tenant exceed its quota for a while. During a restore it has its data twice.
@@ -286,7 +286,7 @@ impl Tenants {
             lock.is_locked()
                 && lock.backlog().note().files > 0
                 && lock.is_opening()
-                && lock.custody.last_wanted().is_some()
+                && lock.key_state.last_wanted().is_some()
         };
         self.databases
             .slots()
@@ -311,7 +311,7 @@ impl Tenants {
 
     /// Applies most of the backlog beside the entries, and the rest between two of them.
     fn unlock_database(&self, slot: &Arc<DatabaseSlot>, lock: &Lock) -> Result<(), StorageError> {
-        let proceed = || match lock.custody.key() {
+        let proceed = || match lock.key_state.key() {
             Some(key) if !self.databases.is_stopping() => key.check(),
             _ => Err(lock.refusal()),
         };
@@ -324,7 +324,7 @@ impl Tenants {
                 }
                 false => slot.loaded(),
             };
-            if let (Some(instance), Some(key)) = (&instance, lock.custody.key()) {
+            if let (Some(instance), Some(key)) = (&instance, lock.key_state.key()) {
                 instance.take_tenant_key(&key, self.databases.opener());
             }
             proceed()?;

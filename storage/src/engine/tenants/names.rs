@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::TenantRecord;
 use tokio::time::timeout_at;
 
 use super::Tenants;
-use crate::engine::databases::{Custody, DatabaseSlot, Lock};
+use crate::engine::databases::{DatabaseSlot, Lock, TenantKeyState};
 
 impl Tenants {
     /// The databases of a tenant, sorted by name.
@@ -46,11 +46,11 @@ impl Tenants {
             return false;
         }
         match self.slot_named(name) {
-            Some(slot) => slot.lock().inspect(|lock| lock.custody.want()).is_some_and(Lock::is_opening),
+            Some(slot) => slot.lock().inspect(|lock| lock.key_state.want()).is_some_and(Lock::is_opening),
             None => self
                 .owner(name)
-                .inspect(|custody| custody.want())
-                .is_some_and(|custody| custody.is_undecided()),
+                .inspect(|key_state| key_state.want())
+                .is_some_and(|key_state| key_state.is_undecided()),
         }
     }
 
@@ -60,12 +60,12 @@ impl Tenants {
         // A cursor can outlive a drop.
         let Some(slot) = self.slot_named(name) else { return self.check_new_name(name).is_err() };
         slot.is_refused()
-            || slot.lock().is_some_and(|lock| lock.is_locked() && lock.custody.last_wanted().is_none())
+            || slot.lock().is_some_and(|lock| lock.is_locked() && lock.key_state.last_wanted().is_none())
     }
 
     /// The error that requests for the database with this name get, if its tenant is locked.
     pub fn refusal(&self, name: &str) -> Option<DocumentError> {
-        self.databases.custody(self.of_name(name)?).refusal()
+        self.databases.key_state(self.of_name(name)?).refusal()
     }
 
     /// Refuses the requests for a database whose tenant is suspended, or is being erased, removed or brought back.
@@ -93,8 +93,8 @@ impl Tenants {
     /// The tenant under whose key the database with this name is, or would be created.
     pub fn of_name(&self, name: &str) -> Option<TenantId> {
         match self.slot_named(name) {
-            Some(slot) => slot.lock().map(|lock| lock.custody.id()),
-            None => self.owner(name).map(|custody| custody.id()),
+            Some(slot) => slot.lock().map(|lock| lock.key_state.id()),
+            None => self.owner(name).map(|key_state| key_state.id()),
         }
     }
 
@@ -108,7 +108,7 @@ impl Tenants {
     /// # Errors
     /// The reason of the lock.
     pub fn check_new_name(&self, name: &str) -> Result<(), DocumentError> {
-        self.owner(name).and_then(|custody| custody.refusal()).map_or(Ok(()), Err)
+        self.owner(name).and_then(|key_state| key_state.refusal()).map_or(Ok(()), Err)
     }
 
     /// Refuses to copy documents of a tenant's database to one under another key.
@@ -124,10 +124,10 @@ impl Tenants {
         Err(DocumentError::illegal_operation(why))
     }
 
-    fn owner(&self, name: &str) -> Option<Arc<Custody>> {
+    fn owner(&self, name: &str) -> Option<Arc<TenantKeyState>> {
         let tenants = self.system.tenants().ok()?;
         let owner = tenants.owner(name).filter(|tenant| !tenant.is_removed)?;
-        Some(self.databases.custody(TenantId(owner.id)))
+        Some(self.databases.key_state(TenantId(owner.id)))
     }
 
     fn slot_named(&self, name: &str) -> Option<Arc<DatabaseSlot>> {

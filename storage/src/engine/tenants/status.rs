@@ -45,7 +45,7 @@ impl TenantStatus {
 impl Tenants {
     /// The state of a tenant on this member.
     pub fn status(&self, tenant: TenantId) -> TenantStatus {
-        let (key_state, key_version) = self.databases.custody(tenant).key_state();
+        let (key_state, key_version) = self.databases.key_state(tenant).state_and_version();
         let mut status = TenantStatus { key_state, key_version, ..TenantStatus::default() };
         let slots = self.slots(tenant);
         let shredded_end = self.databases.log().shredded_end();

@@ -11,11 +11,11 @@ use prost::Message;
 
 use super::invalid;
 use crate::{
+    encrypted_fs::KeySource,
     engine::{Databases, Engine, database_dir, note_of},
     error::StorageError,
     instance::{Backlog, BacklogFiles, DatabaseInstance, FixedKey, OpenKind, staged_keys},
     raft_types::wire,
-    sealed_fs::KeySource,
 };
 
 /// One database of a copy. All methods that take the databases or the engine block.

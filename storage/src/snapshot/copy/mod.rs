@@ -11,17 +11,17 @@
 //! - Only applied entries are sent, so a change of leader takes nothing back.
 //! - The receiver's record lists only what is durable. A database leaves the record before its files are deleted.
 
-mod export;
 mod incoming;
 mod positions;
 mod receiver;
 mod record;
 mod sender;
+mod source_snapshot;
 
-pub use export::read_export;
 pub use receiver::CopyReceiver;
 pub(crate) use record::{remove_overtaken_copy, reseal_copy};
 pub use sender::{CopyLink, CopySender};
+pub use source_snapshot::read_export;
 
 use crate::error::StorageError;
 

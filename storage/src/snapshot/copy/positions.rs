@@ -29,7 +29,7 @@ pub(super) type Positions = BTreeMap<DatabaseId, Position>;
 
 impl Position {
     pub fn of_slot(slot: &DatabaseSlot) -> Self {
-        Self { writes_end: slot.writes_end(), tenant_id: slot.lock().map_or(0, |lock| lock.custody.id().0) }
+        Self { writes_end: slot.writes_end(), tenant_id: slot.lock().map_or(0, |lock| lock.key_state.id().0) }
     }
 
     pub fn of_copy(copy: &CopiedDatabase) -> Self {

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 
 use super::{CopyReceiver, invalid};
 use crate::{
+    encrypted_fs::{KeySource, direct::Files},
     engine::{COPY_DIR, Databases, Engine},
     error::StorageError,
     instance::{
@@ -19,7 +20,6 @@ use crate::{
         opener::{create_dirs, remove_tree},
     },
     raft_types::wire,
-    sealed_fs::{KeySource, direct::Files},
 };
 
 const NAME: &str = "RECORD";

@@ -14,12 +14,12 @@ use coffer_proto::internal::v1::{
 };
 
 use super::{
-    export::Export,
     positions::{LogExtract, Position, Positions},
+    source_snapshot::SourceSnapshot,
 };
 use crate::{
     Room,
-    engine::{ADMIN, Engine, ExportName, SendingGuard},
+    engine::{ADMIN, Engine, SendingGuard, SourceSnapshotName},
     error::StorageError,
     raft_types::{Vote, wire},
 };
@@ -63,7 +63,7 @@ pub struct CopySender {
     /// The database whose chunks are being sent.
     current: Option<Transfer>,
     /// The export from which the receiver would continue after an interruption.
-    saved_export: Option<ExportName>,
+    saved_source_snapshot: Option<SourceSnapshotName>,
     last_save: LastSave,
     /// The size of this member's files of all databases, and of those whose transfer has not begun.
     total_bytes: u64,
@@ -72,7 +72,7 @@ pub struct CopySender {
 }
 
 struct Transfer {
-    name: ExportName,
+    name: SourceSnapshotName,
     source: Source,
     /// The key at which the next chunk begins.
     next: Bytes,
@@ -85,7 +85,7 @@ struct Transfer {
 }
 
 enum Source {
-    Own(Export),
+    Own(SourceSnapshot),
     FormerLeader { id: u64, fetched: VecDeque<CopyChunk>, silent_since: Option<Instant> },
 }
 
@@ -99,7 +99,7 @@ struct LastSave {
 }
 
 impl Transfer {
-    fn new(name: ExportName, source: Source, export_bytes: u64, partial: &PartialCopy) -> Self {
+    fn new(name: SourceSnapshotName, source: Source, export_bytes: u64, partial: &PartialCopy) -> Self {
         let earlier = Duration::from_millis(partial.spent_ms);
         Self {
             name,
@@ -115,11 +115,11 @@ impl Transfer {
     /// The next chunk; `None` if a former leader has it, and may still come back.
     fn read(&mut self, link: &mut impl CopyLink) -> Result<Option<CopyChunk>, StorageError> {
         let (id, fetched, silent_since) = match &mut self.source {
-            Source::Own(export) => return export.read(&self.next).map(Some),
+            Source::Own(source_snapshot) => return source_snapshot.read(&self.next).map(Some),
             Source::FormerLeader { id, fetched, silent_since } => (*id, fetched, silent_since),
         };
         if fetched.is_empty() {
-            let ExportName { receiver: receiver_id, database, id: export_id } = self.name;
+            let SourceSnapshotName { receiver: receiver_id, database, id: export_id } = self.name;
             let request = ReadExportRequest {
                 receiver_id,
                 database_id: database.0,
@@ -171,7 +171,7 @@ impl CopySender {
             copied: Positions::new(),
             through,
             current: None,
-            saved_export: None,
+            saved_source_snapshot: None,
             last_save: LastSave { at: Instant::now(), interval: FIRST_SAVE, sent_bytes: 0, log_bytes: 0 },
             total_bytes: 0,
             waiting_bytes: 0,
@@ -192,7 +192,9 @@ impl CopySender {
                 unusable.insert(id);
             }
         }
-        databases.exports().remove(|name| name.receiver == receiver && Some(name) != sender.saved_export)?;
+        databases
+            .source_snapshots()
+            .remove(|name| name.receiver == receiver && Some(name) != sender.saved_source_snapshot)?;
         sender.discard(link, unusable)?;
         engine.copies().note_saved(receiver, through);
         sender.measure();
@@ -203,16 +205,16 @@ impl CopySender {
     /// member's, and is lost.
     fn resume(&mut self, database: DatabaseId, partial: &PartialCopy, later_bytes: u64) -> bool {
         let databases = self.engine.databases();
-        let name = ExportName { receiver: self.receiver, database, id: partial.export_id };
+        let name = SourceSnapshotName { receiver: self.receiver, database, id: partial.export_id };
         let source = match partial.source_id {
             id if id == databases.keyring().member_id().0 => {
-                Export::open(databases, name).ok().map(Source::Own)
+                SourceSnapshot::open(databases, name).ok().map(Source::Own)
             }
             id => Some(Source::FormerLeader { id, fetched: VecDeque::new(), silent_since: None }),
         };
         let export_bytes = self.size_of(database).saturating_sub(later_bytes);
         self.current = source.map(|source| Transfer::new(name, source, export_bytes, partial));
-        self.saved_export = Some(name);
+        self.saved_source_snapshot = Some(name);
         self.current.is_some()
     }
 
@@ -264,7 +266,7 @@ impl CopySender {
         let databases = engine.databases();
         let (applied, live, (admin, begin)) = {
             let _between_entries = databases.apply_turn();
-            (databases.applied_state(), Position::of_all(databases), Export::of_admin(databases)?)
+            (databases.applied_state(), Position::of_all(databases), SourceSnapshot::of_admin(databases)?)
         };
         let last = applied.log_id.ok_or(StorageError::Closed)?;
         while self.through < last.index
@@ -307,7 +309,7 @@ impl CopySender {
         let keys_before = keys();
         let (name, is_resumed) = match &self.current {
             Some(transfer) => (transfer.name, true),
-            None => (ExportName::new(self.receiver, id)?, false),
+            None => (SourceSnapshotName::new(self.receiver, id)?, false),
         };
         let is_sent = match self.send_chunks(link, name) {
             Ok(()) => true,
@@ -318,7 +320,7 @@ impl CopySender {
                 let is_explained = is_resumed
                     || matches!(error, StorageError::Busy(_) | StorageError::DatabaseNotFound(_))
                     || keys() != keys_before
-                    || !databases.exports().exists(name);
+                    || !databases.source_snapshots().exists(name);
                 // The disk may be full, which must end no member.
                 if !is_explained && databases.space().measure() == Room::Enough {
                     return Err(error);
@@ -328,19 +330,24 @@ impl CopySender {
                 databases.map().get(id).is_err()
             }
         };
-        if self.saved_export != Some(name) {
-            databases.exports().remove(|other| other == name)?;
+        if self.saved_source_snapshot != Some(name) {
+            databases.source_snapshots().remove(|other| other == name)?;
         }
         Ok(is_sent)
     }
 
-    fn send_chunks(&mut self, link: &mut impl CopyLink, name: ExportName) -> Result<(), StorageError> {
+    fn send_chunks(
+        &mut self,
+        link: &mut impl CopyLink,
+        name: SourceSnapshotName,
+    ) -> Result<(), StorageError> {
         if self.current.is_none() {
-            let (export, begin) = Export::create(self.engine.databases(), name)?;
+            let (source_snapshot, begin) = SourceSnapshot::create(self.engine.databases(), name)?;
             self.copied.extend(begin.database.as_ref().map(|copy| (name.database, Position::of_copy(copy))));
             let bytes = self.size_of(name.database);
             self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes);
-            self.current = Some(Transfer::new(name, Source::Own(export), bytes, &PartialCopy::default()));
+            self.current =
+                Some(Transfer::new(name, Source::Own(source_snapshot), bytes, &PartialCopy::default()));
             link.send(Step::Begin(begin))?;
         }
         // The log can end the transfer too, with a drop.
@@ -475,9 +482,9 @@ impl CopySender {
 
     fn save(&mut self, link: &mut impl CopyLink) -> Result<CopyAnswer, StorageError> {
         let databases = self.engine.databases();
-        let export = self.current.as_ref().map(|transfer| transfer.name);
-        if export != self.saved_export {
-            export.map_or(Ok(()), |name| databases.exports().keep(name))?;
+        let source_snapshot = self.current.as_ref().map(|transfer| transfer.name);
+        if source_snapshot != self.saved_source_snapshot {
+            source_snapshot.map_or(Ok(()), |name| databases.source_snapshots().keep(name))?;
         }
         let spent = self
             .current
@@ -485,12 +492,12 @@ impl CopySender {
             .map_or(Duration::ZERO, |transfer| transfer.earlier + transfer.began.elapsed());
         let answer =
             link.call(Step::Save(CopySave { through: self.through, spent_ms: spent.as_millis() as u64 }))?;
-        if let Some(former) =
-            std::mem::replace(&mut self.saved_export, export).filter(|former| Some(*former) != export)
+        if let Some(former) = std::mem::replace(&mut self.saved_source_snapshot, source_snapshot)
+            .filter(|former| Some(*former) != source_snapshot)
         {
-            databases.exports().remove(|name| name == former)?;
+            databases.source_snapshots().remove(|name| name == former)?;
         }
-        export.into_iter().for_each(|name| databases.exports().note_use(name));
+        source_snapshot.into_iter().for_each(|name| databases.source_snapshots().note_use(name));
         self.kept_log.advance(self.through);
         self.engine.copies().note_saved(self.receiver, self.through);
         let interval = (2 * self.last_save.interval).min(LONGEST_SAVE);

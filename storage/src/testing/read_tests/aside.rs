@@ -4,7 +4,7 @@ use bson::{Document, doc};
 use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{DropDatabase, command::Action};
-use coffer_testkit::LogEar;
+use coffer_testkit::LogCapture;
 
 use super::Reads;
 use crate::{AggregateQuery, Cursor, FindQuery, StorageError};
@@ -102,8 +102,8 @@ fn where_nothing_may_go_to_disk_it_stays_in_memory() {
 /// it.
 #[test]
 fn a_cursor_on_a_dropped_database_ends_in_silence() {
-    let ear = LogEar::new("rocksdb");
-    let _guard = tracing::subscriber::set_default(ear.clone());
+    let capture = LogCapture::new("rocksdb");
+    let _guard = tracing::subscriber::set_default(capture.clone());
     let mut reads = reads();
     let sort = [doc! {"$sort": {"n": 1}}];
     let mut cursors = vec![
@@ -127,6 +127,6 @@ fn a_cursor_on_a_dropped_database_ends_in_silence() {
         assert!(matches!(cursor.next_batch(1, usize::MAX), Err(StorageError::DatabaseNotFound(_))));
     }
     drop(cursors);
-    assert_eq!(ear.heard(), []);
+    assert_eq!(capture.heard(), []);
     assert!(!reads.dir.path().join(format!("member-1/data/1/{:016x}", reads.db)).exists());
 }

@@ -20,9 +20,9 @@ use super::{
 };
 use crate::{
     FEATURE, FindQuery, StorageError, StorageOptions,
+    encrypted_fs::{check_header, sealed_files},
     instance::RingKeys,
     raft_types::wire,
-    sealed_fs::{check_header, sealed_files},
     testing::{
         TestNode,
         commands::{code, create_database, insert, with_retry},

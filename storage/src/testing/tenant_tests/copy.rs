@@ -301,7 +301,7 @@ fn a_copy_continues_within_a_database_after_restarts_and_under_another_leader() 
     assert!(set.relayed_chunks > 0 && set.chunk_bytes < whole * 6 / 5, "{} of {whole}", set.chunk_bytes);
     set.check_identical();
     for member in [1, 2, 1, 2] {
-        set.node(member).engine.databases().exports().remove_idle(false).unwrap();
+        set.node(member).engine.databases().source_snapshots().remove_idle(false).unwrap();
     }
     assert!(!set.has_file(1, "exports") && !set.has_file(2, "exports"));
 }

@@ -60,10 +60,10 @@ pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
         )?;
     }
     tally.notes.iter().for_each(|note| eprintln!("coffer: {note}"));
-    if tally.mended > 0 {
+    if tally.fixed > 0 {
         eprintln!(
             "coffer: replaced half surrogate pairs, which are not characters, by U+FFFD in {}",
-            documents(tally.mended)
+            documents(tally.fixed)
         );
     }
     written?;

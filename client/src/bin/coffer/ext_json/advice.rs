@@ -81,15 +81,15 @@ fn advice(text: &str, line: usize, column: usize) -> String {
 /// Replaces each half of a surrogate pair (`\ud83d` alone), which is not a character, by U+FFFD; `None` if there is
 /// none. Programs that cut strings by UTF-16 units write them.
 pub fn without_half_pairs(text: &str) -> Option<String> {
-    let mut mended = String::new();
+    let mut fixed = String::new();
     let mut kept = 0;
     let mut at = 0;
     while let Some(escape) = text[at..].find('\\').map(|found| at + found) {
         at = match unit(text, escape) {
             Some(0xD800..=0xDBFF) if matches!(unit(text, escape + 6), Some(0xDC00..=0xDFFF)) => escape + 12,
             Some(0xD800..=0xDFFF) => {
-                mended.push_str(&text[kept..escape]);
-                mended.push('\u{FFFD}');
+                fixed.push_str(&text[kept..escape]);
+                fixed.push('\u{FFFD}');
                 kept = escape + 6;
                 kept
             }
@@ -101,8 +101,8 @@ pub fn without_half_pairs(text: &str) -> Option<String> {
     if kept == 0 {
         return None;
     }
-    mended.push_str(&text[kept..]);
-    Some(mended)
+    fixed.push_str(&text[kept..]);
+    Some(fixed)
 }
 
 /// The UTF-16 unit of the escape at `at`.

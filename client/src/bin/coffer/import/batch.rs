@@ -63,9 +63,9 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// The file of refused documents can't be written.
     pub fn add(&mut self, entry: Entry, tally: &mut Tally) -> Result<(), Failure> {
-        tally.mended += u64::from(matches!(entry, Entry::Mended(_)));
+        tally.fixed += u64::from(matches!(entry, Entry::Fixed(_)));
         match entry {
-            Entry::Document(document) | Entry::Mended(document) => self.add_document(document, tally)?,
+            Entry::Document(document) | Entry::Fixed(document) => self.add_document(document, tally)?,
             Entry::Refused { why, text } => tally.refuse(self.position, &why, || text)?,
             Entry::Skipped => tally.skipped += 1,
             Entry::Note(note) => {

@@ -55,8 +55,8 @@ fn entry(text: &str) -> Entry {
     match parse(text, Use::Data) {
         Ok(Parsed::Document(document)) => Entry::Document(document),
         Ok(other) => Entry::refused(text, format!("expected a document, found {}", other.kind())),
-        Err(why) => match without_half_pairs(text).map(|mended| parse(&mended, Use::Data)) {
-            Some(Ok(Parsed::Document(document))) => Entry::Mended(document),
+        Err(why) => match without_half_pairs(text).map(|fixed| parse(&fixed, Use::Data)) {
+            Some(Ok(Parsed::Document(document))) => Entry::Fixed(document),
             _ => Entry::refused(text, why),
         },
     }
@@ -150,7 +150,7 @@ mod tests {
         let mut refused = Vec::new();
         let mut take = |entry| {
             match entry {
-                Entry::Document(document) | Entry::Mended(document) => found.push(document),
+                Entry::Document(document) | Entry::Fixed(document) => found.push(document),
                 Entry::Refused { why, .. } => refused.push(why),
                 Entry::Skipped | Entry::Note(_) => unreachable!("only tables have these"),
             }

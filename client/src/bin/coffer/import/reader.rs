@@ -25,7 +25,7 @@ const GROUP_BYTES: u64 = 1024 * 1024;
 
 /// Limits of the first entries: bytes of the file, and the wait for more from a pipe.
 const HEAD_BYTES: u64 = 32 << 20;
-const HEAD_PATIENCE: Duration = Duration::from_secs(1);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One entry of a file, in order.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +33,7 @@ pub enum Entry {
     /// A document.
     Document(Document),
     /// A document in which U+FFFD replaced half a surrogate pair.
-    Mended(Document),
+    Fixed(Document),
     /// A valid value that is not a document.
     Refused {
         /// What is wrong with it.
@@ -51,7 +51,7 @@ impl Entry {
     /// Its document, if it is one.
     pub fn document(&self) -> Option<&Document> {
         match self {
-            Self::Document(document) | Self::Mended(document) => Some(document),
+            Self::Document(document) | Self::Fixed(document) => Some(document),
             Self::Refused { .. } | Self::Skipped | Self::Note(_) => None,
         }
     }
@@ -146,8 +146,8 @@ impl Reader {
                 Err(error) => return (entries, Some(error)),
             }
             if entries.len() < count && self.bytes_read() < HEAD_BYTES {
-                let patience = if self.size.is_some() { Duration::MAX } else { HEAD_PATIENCE };
-                next = timeout(patience, self.groups.recv()).await.ok().flatten();
+                let time_limit = if self.size.is_some() { Duration::MAX } else { HEAD_TIMEOUT };
+                next = timeout(time_limit, self.groups.recv()).await.ok().flatten();
             }
         }
         (entries, None)

@@ -280,7 +280,7 @@ mod tests {
         let mut refused = Vec::new();
         let mut take = |entry| {
             match entry {
-                Entry::Document(document) | Entry::Mended(document) => found.push(document),
+                Entry::Document(document) | Entry::Fixed(document) => found.push(document),
                 Entry::Refused { why, .. } | Entry::Note(why) => refused.push(why),
                 Entry::Skipped => refused.push("skipped".to_owned()),
             }

@@ -28,7 +28,7 @@ pub struct Tally {
     /// Refused.
     pub refused: u64,
     /// Documents in which U+FFFD replaced half a surrogate pair.
-    pub mended: u64,
+    pub fixed: u64,
     /// Whether refused documents go to standard output.
     pub is_on_output: bool,
     described: Vec<String>,

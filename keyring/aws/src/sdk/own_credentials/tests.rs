@@ -70,10 +70,10 @@ impl Scene {
 #[tokio::test(start_paused = true)]
 async fn a_question_goes_on_when_nobody_waits_for_it_any_more() {
     let scene = Scene::new(&[(7, Ok("A"))]);
-    let impatient = Duration::from_secs(5);
+    let short_timeout = Duration::from_secs(5);
     for _ in 0..2 {
         let both = async { tokio::join!(scene.current(), scene.current()) };
-        if let Ok((one, other)) = timeout(impatient, both).await {
+        if let Ok((one, other)) = timeout(short_timeout, both).await {
             assert_eq!((one.as_str(), other.as_str()), ("A", "A"));
             return;
         }
@@ -92,7 +92,7 @@ async fn a_probe_does_not_wait_for_what_takes_long_and_the_next_one_has_it() {
     for _ in 0..3 {
         let started = Instant::now();
         seen.push(scene.renewed().await.map_err(|error| (error.class, error.of_credentials)));
-        assert!(started.elapsed() <= PATIENCE + Duration::from_millis(5));
+        assert!(started.elapsed() <= TIMEOUT + Duration::from_millis(5));
         tokio::time::sleep(next_probe).await;
     }
     // The third one gets the result of the second one's request.

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::{DatabaseKeyState, MemberKeysRecord, SettingsRecord};
-use coffer_testkit::Dice;
 use coffer_testkit::simulation::{Failure, Stats};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 use super::{Decision, MemberView, Situation, Work, decide};
 use crate::rotation::KeyTargets;
@@ -37,7 +38,7 @@ struct Process {
 }
 
 struct World {
-    dice: Dice,
+    rng: ChaCha8Rng,
     members: BTreeMap<u64, Process>,
     removed: BTreeSet<u64>,
     leader: u64,
@@ -58,11 +59,11 @@ fn cmk(number: u64) -> KeyName {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut dice = Dice::new(seed);
-        let count = 3 + dice.below(3);
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let count = rng.random_range(3..=5_u64);
         let members = (1..=count).map(|id| (id, Process::new(id))).collect();
         Self {
-            dice,
+            rng,
             members,
             removed: BTreeSet::new(),
             leader: 1,
@@ -98,34 +99,34 @@ impl World {
 
     fn any_member(&mut self) -> u64 {
         let ids: Vec<_> = self.members.keys().copied().collect();
-        ids[usize::try_from(self.dice.below(ids.len() as u64)).unwrap()]
+        ids[self.rng.random_range(0..ids.len())]
     }
 
     /// Crashes, partitions, elections, membership.
     fn disturb(&mut self) {
-        if self.dice.chance(4) {
+        if self.rng.random_ratio(4, 100) {
             let id = self.any_member();
-            let steps = 1 + self.dice.below(40);
-            let done = self.dice.chance(50);
+            let steps = self.rng.random_range(1..=40_u64);
+            let done = self.rng.random_ratio(50, 100);
             let process = self.members.get_mut(&id).unwrap();
             // A crash is before the keystore's replacement, or after it.
             process.end_work(done);
             process.down = process.down.max(steps);
         }
-        if self.dice.chance(4) {
+        if self.rng.random_ratio(4, 100) {
             let id = self.any_member();
-            let steps = 1 + self.dice.below(20);
+            let steps = self.rng.random_range(1..=20_u64);
             let process = self.members.get_mut(&id).unwrap();
             process.cut_off = process.cut_off.max(steps);
         }
-        if self.dice.chance(3) || !self.leads() {
+        if self.rng.random_ratio(3, 100) || !self.leads() {
             self.elect();
         }
-        if self.dice.chance(1) && self.members.len() < 5 {
+        if self.rng.random_ratio(1, 100) && self.members.len() < 5 {
             let id = self.members.keys().chain(&self.removed).max().unwrap() + 1;
             self.members.insert(id, Process::new(id));
         }
-        if self.dice.chance(1) && self.members.len() > 3 {
+        if self.rng.random_ratio(1, 100) && self.members.len() > 3 {
             let id = self.any_member();
             if id != self.leader {
                 self.members.remove(&id);
@@ -140,7 +141,7 @@ impl World {
         if fit.len() <= self.members.len() / 2 {
             return;
         }
-        self.leader = fit[usize::try_from(self.dice.below(fit.len() as u64)).unwrap()];
+        self.leader = fit[self.rng.random_range(0..fit.len())];
         self.term += 1;
         // What a leader has in memory is gone with it.
         self.heard = self.members.keys().map(|id| (*id, self.now_ms)).collect();
@@ -149,11 +150,11 @@ impl World {
 
     /// Operators send requests.
     fn ask(&mut self) {
-        if !self.leads() || !self.dice.chance(6) {
+        if !self.leads() || !self.rng.random_ratio(6, 100) {
             return;
         }
         let now = self.now_ms;
-        match self.dice.below(7) {
+        match self.rng.random_range(0..7_u64) {
             0 => {
                 self.targets.request_all_masters(now);
             }
@@ -163,25 +164,25 @@ impl World {
             }
             2 => {
                 let old = KeyName::parse(&self.settings.cmk_arn).unwrap();
-                let new = cmk(self.dice.below(4));
+                let new = cmk(self.rng.random_range(0..4_u64));
                 if old != new {
                     self.targets.request_cmk_round(&old, &new, now).unwrap();
                     self.settings.cmk_arn = new.to_string();
                 }
             }
             3 | 4 => {
-                let id = 1 + self.dice.below(6);
+                let id = self.rng.random_range(1..=6_u64);
                 if self.databases.contains(&id) {
                     self.targets.request_database_round(id, now).unwrap();
                 }
             }
             5 => {
-                let enabled = self.dice.chance(50);
+                let enabled = self.rng.random_ratio(50, 100);
                 self.targets.request_encryption(enabled, now);
             }
             _ => {
-                let id = 2 + self.dice.below(5);
-                if self.dice.chance(10) {
+                let id = self.rng.random_range(2..=6_u64);
+                if self.rng.random_ratio(10, 100) {
                     self.databases.remove(&id);
                 }
             }
@@ -262,18 +263,18 @@ impl World {
     fn order(&mut self, member: u64, work: Work, rough: bool) {
         self.orders += 1;
         self.targets.give_turn(member, matches!(work, Work::Encryption { .. }));
-        if rough && self.dice.chance(10) {
+        if rough && self.rng.random_ratio(10, 100) {
             return; // lost on its way
         }
-        if rough && self.dice.chance(10) {
+        if rough && self.rng.random_ratio(10, 100) {
             self.refused.insert(member, self.now_ms + 5 * STEP_MS);
             return;
         }
         let steps = match work {
-            Work::Encryption { .. } => 1 + self.dice.below(60),
-            _ => 1 + self.dice.below(4),
+            Work::Encryption { .. } => self.rng.random_range(1..=60_u64),
+            _ => self.rng.random_range(1..=4_u64),
         };
-        let rewrites = 1 + self.dice.below(20);
+        let rewrites = self.rng.random_range(1..=20_u64);
         let term = self.term;
         let settings = self.settings.cmk_arn.clone();
         let process = self.members.get_mut(&member).unwrap();
@@ -295,8 +296,8 @@ impl World {
         // Whoever deletes a key that is neither current nor named as needed must not lose a member by that.
         let named = &self.targets.record().old_cmk_arns;
         // One that just joined with its own key hasn't reported yet.
-        let told = |keys: &MemberKeysRecord| keys.master_round > 0 || keys.encryption_round > 0;
-        let sealed = |process: &&Process| process.keys.encryption_enabled && told(&process.keys);
+        let reported = |keys: &MemberKeysRecord| keys.master_round > 0 || keys.encryption_round > 0;
+        let sealed = |process: &&Process| process.keys.encryption_enabled && reported(&process.keys);
         for process in self.members.values().filter(sealed) {
             let cmk = &process.keys.cmk_arn;
             assert!(*cmk == self.settings.cmk_arn || named.contains(cmk), "{cmk} is forgotten: {process:?}");

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::{error::StorageError, instance::FixedKey, sealed_fs::direct::Files};
+use crate::{encrypted_fs::direct::Files, error::StorageError, instance::FixedKey};
 pub use folder::SpillFolder;
 pub use spilled_records::{RecordReader, SpilledRecords};
 

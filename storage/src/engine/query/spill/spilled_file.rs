@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use super::SpillFolder;
-use crate::{error::StorageError, sealed_fs::direct::Files};
+use crate::{encrypted_fs::direct::Files, error::StorageError};
 
 /// Space is reserved in steps of this size, to avoid a check for each record.
 const PIECE: u64 = 4 << 20;

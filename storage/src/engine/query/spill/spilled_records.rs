@@ -10,8 +10,8 @@ use coffer_document::Temporary;
 
 use super::{Spill, spilled_file::SpilledFile};
 use crate::{
+    encrypted_fs::direct::{FileStream, NewFile},
     error::StorageError,
-    sealed_fs::direct::{FileStream, NewFile},
 };
 
 /// Records that were written in sequence. The file exists as long as this or one of its readers.
