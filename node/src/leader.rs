@@ -6,7 +6,7 @@ use std::sync::Arc;
 use coffer_backup::Backups;
 use coffer_commands::{Context, maintenance};
 use coffer_keys::rotation::{Rotator, coordinate};
-use coffer_replica::each_term;
+use coffer_replica::{complete_joint_membership, each_term};
 use coffer_verdict::Policy;
 
 use crate::compare::compare;
@@ -23,6 +23,7 @@ pub(crate) async fn lead(
     let Ok(serving) = &commands.serving() else { return std::future::pending().await };
     let work = |term| async move {
         tokio::select! {
+            never = complete_joint_membership(&serving.raft) => never,
             never = coordinate(rotator, serving) => never,
             never = maintenance::work(commands, serving, term, options.expiry_interval.0) => never,
             never = coffer_keys::tenants::lead(&rotator.keys, serving, policy) => never,

@@ -46,7 +46,7 @@ pub mod raft {
     pub use crate::{
         raft_types::{
             Entry, LeaderId, LogId, Membership, Node, Outcome, Proposal, SnapshotMeta, StoredMembership,
-            TypeConfig, Vote, WriteAnswer, WriteResponder, restores_leader, wire,
+            TypeConfig, Vote, WriteAnswer, WriteResponder, wire,
         },
         snapshot::Snapshot,
         state_machine::Raft,

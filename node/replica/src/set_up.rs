@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use coffer_proto::internal::v1::PeerNeeds;
-use coffer_storage::raft::{Raft, TypeConfig, restores_leader};
+use coffer_storage::raft::{Raft, TypeConfig};
 use coffer_storage::{Engine, LogStore, StateMachine};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -23,7 +23,7 @@ pub fn set_up_raft(
     options: Config,
     log: LogStore,
     engine: Arc<Engine>,
-) -> BoxFuture<'static, Result<Raft, Fatal<TypeConfig>>> {
+) -> BoxFuture<'static, Result<Raft, RaftError<TypeConfig, ConfigError>>> {
     async move {
         let id = member.identity().member_id.0;
         // Until a leader says otherwise, a member may need all that this one kept for it before the restart.
@@ -69,9 +69,9 @@ pub fn raft_options(cluster: &str, times: &RaftTimes) -> Result<Config, ConfigEr
         state_machine_channel_size: Some(APPLIES),
         // A member that was away does not disturb a leader that works.
         enable_pre_vote: Some(true),
-        // A restarted leader never resumes its term, but must be elected again. The simulation of storage uses the same
-        // function.
-        enable_leader_restore: Some(restores_leader()),
+        // A restarted leader waits for an ordinary election. If it campaigned at once, it would raise its term without a pre-vote, and
+        // so depose the leader that was elected while it was down.
+        enable_leader_restore: Some(false),
         // A leader that reaches no majority stops its heartbeats, so that a member that does reach one is elected.
         quorum_loss_probe_interval: Some(times.longest_election_ms),
         ..Config::default()

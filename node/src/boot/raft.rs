@@ -33,10 +33,6 @@ pub(crate) async fn build(
     let id = member.identity().member_id.0;
     let options =
         raft_options(&cluster.id, &times(section, id)).map_err(|error| BootError::Raft(error.to_string()))?;
-    if section.lease_reads {
-        // Before its restart, this member may have promised a leader not to vote. openraft forgets that.
-        tokio::time::sleep(2 * section.read_lease()).await;
-    }
     set_up_raft(member.clone(), options, log, engine)
         .await
         .map_err(|error| BootError::Raft(error.to_string()))

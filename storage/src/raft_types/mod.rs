@@ -1,9 +1,7 @@
 //! openraft's types, and their conversion to the records of `coffer-proto`.
 //!
-//! openraft is an alpha version: its types are used only here, in the log, in the state machine, and in
-//! `coffer-replica`. Everything that is stored or sent is a protobuf message of our own.
-
-use coffer_keyring::planted;
+//! openraft's types are used only here, in the log, in the state machine, and in `coffer-replica`. Their serialization is no stable
+//! format, so everything that is stored or sent is a protobuf message of our own.
 
 mod chain;
 mod feature;
@@ -17,11 +15,3 @@ pub use feature::{FEATURE, Feature, Features};
 pub use proposal::{Outcome, Proposal};
 pub use types::{Entry, LeaderId, LogId, Membership, Node, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 pub use write_answer::{WriteAnswer, WriteResponder};
-
-/// Whether a restarted leader continues to lead in its term. Never: after a power loss of its unsynced entries, it
-/// would assign the same log ids to other entries, and the members would silently diverge. It must be elected again.
-#[must_use]
-pub fn restores_leader() -> bool {
-    // Planted: that leader.
-    planted!(LeaderRestored)
-}

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     Cancel,
-    raft_types::{Entry, Membership, Proposal, restores_leader, wire},
+    raft_types::{Entry, Membership, Proposal, wire},
 };
 
 /// Steps of one run.
@@ -317,8 +317,10 @@ impl ReplicaSet {
         let vote = life.log.vote();
         let end = life.log_end();
         self.trace.note(format!("  it has a log before {end} and the vote {vote:?}"));
-        if let Some(vote) = vote.filter(|vote| restores_leader() && self.leader.is_none() && vote.committed)
-            && vote.leader_id.voted_for == id
+        // Planted: a restarted leader continues in its term. After a power loss it assigns the same log ids to other entries.
+        if let Some(vote) = vote.filter(|vote| {
+            coffer_keyring::planted!(LeaderRestored) && self.leader.is_none() && vote.committed
+        }) && vote.leader_id.voted_for == id
         {
             self.leader = Some(Leader::new(id, vote.leader_id.term, self.members.keys().copied(), end));
         }
@@ -428,7 +430,7 @@ impl ReplicaSet {
 }
 
 /// An entry of a log.
-pub(super) fn entry(term: u64, index: u64, payload: EntryPayload<Proposal, u64, BasicNode>) -> Entry {
+pub(super) fn entry(term: u64, index: u64, payload: EntryPayload<Proposal, Membership>) -> Entry {
     let log_id = wire::log_id_from_pb(&coffer_proto::internal::v1::RecordLogId { term, index });
     Entry { log_id, payload }
 }

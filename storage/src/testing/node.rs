@@ -75,7 +75,7 @@ impl TestNode {
     }
 
     /// Appends an entry without applying it, and syncs it.
-    pub fn append(&mut self, payload: EntryPayload<Proposal, u64, openraft::BasicNode>) -> Entry {
+    pub fn append(&mut self, payload: EntryPayload<Proposal, crate::raft::Membership>) -> Entry {
         let log_id = self.next_id();
         self.append_entry(Entry { log_id, payload });
         self.log.sync().unwrap();

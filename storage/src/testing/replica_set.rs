@@ -12,8 +12,8 @@ use openraft::{
     errors::{ClientWriteError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, RaftNetworkFactory, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ use super::{SeenMetrics, TestNode, conformance::carry_over, node::keyring};
 use crate::{
     SnapshotSource, StateMachine, StorageOptions,
     engine::Engine,
-    raft_types::{Proposal, TypeConfig, Vote, restores_leader},
+    raft_types::{Proposal, TypeConfig, Vote},
     rotation::KeyMaintenance,
     snapshot::Snapshot,
     state_machine::Raft,
@@ -86,7 +86,7 @@ impl ReplicaSet {
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             enable_pre_vote: Some(true),
-            enable_leader_restore: Some(restores_leader()),
+            enable_leader_restore: Some(false),
             ..Config::default()
         };
         let config = Arc::new(config.validate().unwrap());
@@ -258,7 +258,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         Ok(self.peer()?.0.append_entries(rpc).await.map_err(ended)?)
     }
 

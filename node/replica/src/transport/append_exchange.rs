@@ -14,7 +14,7 @@ use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::wire::{log_id_to_pb, vote_to_pb};
 use coffer_storage::raft::{LogId, TypeConfig};
 use futures::{Stream, StreamExt};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -101,7 +101,7 @@ where
 
     /// The next answer; `None` when all requests are answered and none will come. The stream is over after an error and
     /// after an answer that is not a success.
-    pub async fn next(&mut self) -> Option<Result<StreamAppendResult<TypeConfig>, PeerError>> {
+    pub async fn next(&mut self) -> Option<Result<AppendResult<TypeConfig>, PeerError>> {
         loop {
             match self.event().await {
                 Event::Request(Some(request)) if self.is_too_far_behind(&request) => {
@@ -180,10 +180,7 @@ where
         self.unanswered.push_back(Unanswered { prev: request.prev_log_id, last, bytes });
     }
 
-    fn take_answer(
-        &mut self,
-        answer: &pb::AppendResponse,
-    ) -> Result<StreamAppendResult<TypeConfig>, PeerError> {
+    fn take_answer(&mut self, answer: &pb::AppendResponse) -> Result<AppendResult<TypeConfig>, PeerError> {
         if let Some(stamp) = &answer.stamp {
             self.member.note(self.target, stamp);
         }
@@ -200,10 +197,10 @@ where
             Ok(matched) if *matched > request.last => {
                 Err(PeerError::Nonsense("it acknowledges entries that were not sent".to_owned()))
             }
-            Err(StreamAppendError::Conflict(at)) if Some(*at) != request.prev => {
+            Err(AppendError::Conflict { log_id: at, .. }) if Some(*at) != request.prev => {
                 Err(PeerError::Nonsense("it reports a conflict for entries that were not sent".to_owned()))
             }
-            Ok(_) | Err(StreamAppendError::Conflict(_) | StreamAppendError::HigherVote(_)) => Ok(result),
+            Ok(_) | Err(AppendError::Conflict { .. } | AppendError::HigherVote(_)) => Ok(result),
         }
     }
 }

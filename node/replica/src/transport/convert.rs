@@ -6,8 +6,7 @@ use coffer_storage::raft::wire::{
 };
 use coffer_storage::raft::{LogId, TypeConfig, Vote};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
 /// To the message; `stamp` is what this member says of itself.
@@ -38,15 +37,12 @@ pub fn append_from_pb(request: pb::AppendRequest) -> Result<AppendEntriesRequest
 }
 
 /// To the message.
-pub fn append_result_to_pb(
-    result: &StreamAppendResult<TypeConfig>,
-    stamp: pb::PeerStamp,
-) -> pb::AppendResponse {
+pub fn append_result_to_pb(result: &AppendResult<TypeConfig>, stamp: pb::PeerStamp) -> pb::AppendResponse {
     use pb::append_response::Result as Answer;
     let answer = match result {
         Ok(matched) => Answer::Matched(pb::AppendMatched { log_id: matched.as_ref().map(log_id_to_pb) }),
-        Err(StreamAppendError::Conflict(at)) => Answer::Conflict(log_id_to_pb(at)),
-        Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(vote_to_pb(vote)),
+        Err(AppendError::Conflict { log_id: at, .. }) => Answer::Conflict(log_id_to_pb(at)),
+        Err(AppendError::HigherVote(vote)) => Answer::HigherVote(vote_to_pb(vote)),
     };
     pb::AppendResponse { result: Some(answer), stamp: Some(stamp), is_short_of_space: false }
 }
@@ -55,14 +51,14 @@ pub fn append_result_to_pb(
 ///
 /// # Errors
 /// There is no result in it.
-pub fn append_result_from_pb(
-    response: &pb::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig>, WireError> {
+pub fn append_result_from_pb(response: &pb::AppendResponse) -> Result<AppendResult<TypeConfig>, WireError> {
     use pb::append_response::Result as Answer;
     match response.result.as_ref() {
         Some(Answer::Matched(matched)) => Ok(Ok(matched.log_id.as_ref().map(log_id_from_pb))),
-        Some(Answer::Conflict(at)) => Ok(Err(StreamAppendError::Conflict(log_id_from_pb(at)))),
-        Some(Answer::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote_from_pb(vote)))),
+        Some(Answer::Conflict(at)) => {
+            Ok(Err(AppendError::Conflict { log_id: log_id_from_pb(at), hint: None }))
+        }
+        Some(Answer::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote_from_pb(vote)))),
         None => Err(WireError::Missing { what: "append response", field: "result" }),
     }
 }
@@ -72,21 +68,33 @@ pub fn vote_request_to_pb(request: &VoteRequest<TypeConfig>, stamp: pb::PeerStam
     pb::VoteRequest {
         vote: Some(vote_to_pb(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id_to_pb),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         stamp: Some(stamp),
     }
 }
 
-/// From the message.
+/// Decodes a request for a vote. `own_vote` is the receiver's current vote, which matters only for a leadership transfer.
+///
+/// openraft lets a transfer override the receiver's lease only if the receiver still follows the leader that ordered the transfer. The
+/// message doesn't name that leader. But the successor asks for the term right after that leader's, and a term has only one leader. So the
+/// receiver follows that leader exactly if `own_vote` is committed in the term before the requested term.
 ///
 /// # Errors
-/// The vote is not there.
-pub fn vote_request_from_pb(request: &pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, WireError> {
+/// The message has no vote.
+pub fn vote_request_from_pb(
+    request: &pb::VoteRequest,
+    own_vote: Option<Vote>,
+) -> Result<VoteRequest<TypeConfig>, WireError> {
     let vote = required_vote("vote request", request.vote.as_ref())?;
+    let ordered_transfer = |own: &Vote| {
+        request.leadership_transfer
+            && own.committed
+            && vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term)
+    };
     Ok(VoteRequest {
         vote,
         last_log_id: request.last_log_id.as_ref().map(log_id_from_pb),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: own_vote.filter(ordered_transfer),
     })
 }
 
@@ -187,8 +195,8 @@ mod tests {
         for result in [
             Ok(None),
             Ok(Some(log_id(1, 4))),
-            Err(StreamAppendError::Conflict(log_id(1, 2))),
-            Err(StreamAppendError::HigherVote(vote(9, 2, false))),
+            Err(AppendError::Conflict { log_id: log_id(1, 2), hint: None }),
+            Err(AppendError::HigherVote(vote(9, 2, false))),
         ] {
             let message = append_result_to_pb(&result, pb::PeerStamp::default());
             assert_eq!(append_result_from_pb(&message).unwrap(), result);
@@ -201,14 +209,30 @@ mod tests {
         let request = VoteRequest::<TypeConfig> {
             vote: vote(4, 2, false),
             last_log_id: Some(log_id(3, 3)),
-            leadership_transfer: true,
+            leadership_transfer_from: Some(vote(3, 1, true)),
         };
         let message = vote_request_to_pb(&request, pb::PeerStamp::default());
-        assert_eq!(vote_request_from_pb(&message).unwrap(), request);
+        assert_eq!(vote_request_from_pb(&message, Some(vote(3, 1, true))).unwrap(), request);
         let response =
             VoteResponse::<TypeConfig> { vote: vote(4, 2, false), vote_granted: true, last_log_id: None };
         let message = vote_response_to_pb(&response, pb::PeerStamp::default());
         assert_eq!(vote_response_from_pb(&message).unwrap(), response);
-        assert!(vote_request_from_pb(&pb::VoteRequest::default()).is_err());
+        assert!(vote_request_from_pb(&pb::VoteRequest::default(), None).is_err());
+    }
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_ordered_it() {
+        let candidate = Some(vote_to_pb(&vote(4, 2, false)));
+        for (leadership_transfer, own_vote, overrides) in [
+            (true, vote(3, 1, true), true),
+            (false, vote(3, 1, true), false),
+            (true, vote(3, 1, false), false),
+            (true, vote(2, 3, true), false),
+            (true, vote(4, 3, true), false),
+        ] {
+            let message = pb::VoteRequest { vote: candidate, leadership_transfer, ..Default::default() };
+            let request = vote_request_from_pb(&message, Some(own_vote)).unwrap();
+            assert_eq!(request.leadership_transfer_from, overrides.then_some(own_vote), "{own_vote}");
+        }
     }
 }

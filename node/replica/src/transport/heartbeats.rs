@@ -4,7 +4,7 @@
 //! linearizable read waits for one.
 
 use coffer_storage::raft::TypeConfig;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -35,7 +35,7 @@ impl Heartbeats {
     pub async fn ask(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<StreamAppendResult<TypeConfig>, PeerError> {
+    ) -> Result<AppendResult<TypeConfig>, PeerError> {
         let ended = || PeerError::Ended { unanswered: 1 };
         self.requests.send(request).await.map_err(|_| ended())?;
         self.exchange.next().await.unwrap_or_else(|| Err(ended()))

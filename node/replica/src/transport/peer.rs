@@ -14,8 +14,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::RPCError;
 use openraft::network::{Backoff, NetBackoff, NetStreamAppend, NetTransferLeader, NetVote, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -70,8 +70,8 @@ impl Peer {
     async fn heartbeat(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<StreamAppendResult<TypeConfig>, PeerError> {
-        // Taken out: where openraft stops waiting, an answer is still to come on it, and it must not serve again.
+    ) -> Result<AppendResult<TypeConfig>, PeerError> {
+        // The stream is taken out of `self`, so that a stream with an unanswered heartbeat is never used again.
         if let Some(mut open) = self.heartbeats.take()
             && let Ok(answer) = open.ask(request.clone()).await
         {
@@ -147,17 +147,15 @@ pub(super) async fn within<T>(
 
 impl NetStreamAppend<TypeConfig> for Peer {
     /// `option` is derived from the heartbeat interval, which isn't relevant for the duration of an append: this module
-    /// has its own timeouts.
+    /// has its own timeouts. openraft never cancels a stream, and sends a peer no further heartbeat while one is unanswered, so every
+    /// wait here needs a timeout.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<
-            BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
-            RPCError<TypeConfig>,
-        >,
+        Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,

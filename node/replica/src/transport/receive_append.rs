@@ -17,7 +17,7 @@ use coffer_storage::raft::{LogId, Raft, TypeConfig, Vote};
 use futures::future::ready;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::sync::oneshot;
 use tonic::{Code, Status, Streaming};
 
@@ -47,7 +47,7 @@ impl Drop for Shared {
 type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 
 /// What Raft answers, or that it has stopped.
-type Answer = Result<StreamAppendResult<TypeConfig>, Status>;
+type Answer = Result<AppendResult<TypeConfig>, Status>;
 
 /// Passes the requests of member `from` to Raft and gives its answers, in order. The first request that is not one ends the
 /// stream with an error, after the answers before it.
@@ -137,29 +137,14 @@ async fn heartbeat(member: &Member, raft: &Raft, request: AppendEntriesRequest<T
     };
     tokio::select! {
         biased;
-        answer = &mut appended => return answered(answer, prev),
+        answer = &mut appended => return answer.map_err(|error| stopped(&error)),
         follows = taken => {
             if follows == Some(true) && is_stored(member, vote, prev) {
                 return Ok(Ok(prev));
             }
         }
     }
-    answered(appended.await, prev)
-}
-
-fn answered<E: std::error::Error>(
-    answer: Result<AppendEntriesResponse<TypeConfig>, E>,
-    prev: Option<LogId>,
-) -> Answer {
-    Ok(match (answer.map_err(|error| stopped(&error))?, prev) {
-        (AppendEntriesResponse::Success, _) => Ok(prev),
-        (AppendEntriesResponse::PartialSuccess(matched), _) => Ok(matched),
-        (AppendEntriesResponse::HigherVote(vote), _) => Err(StreamAppendError::HigherVote(vote)),
-        (AppendEntriesResponse::Conflict, Some(prev)) => Err(StreamAppendError::Conflict(prev)),
-        (AppendEntriesResponse::Conflict, None) => {
-            return Err(Status::internal("the start of the log can't conflict"));
-        }
-    })
+    appended.await.map_err(|error| stopped(&error))
 }
 
 /// Whether the vote for the leader, and the entry that its heartbeat names, are on stable storage here.
@@ -235,11 +220,7 @@ fn take(
 
 /// The progress that this member reports with an answer. With a success it includes the acknowledged entries, if its
 /// durable vote is still for the leader that it answers: a newer leader may truncate them.
-fn stamp(
-    member: &Member,
-    vote: Option<&pb::RecordVote>,
-    result: &StreamAppendResult<TypeConfig>,
-) -> pb::PeerStamp {
+fn stamp(member: &Member, vote: Option<&pb::RecordVote>, result: &AppendResult<TypeConfig>) -> pb::PeerStamp {
     let mut stamp = member.stamp();
     if let Ok(matched) = result
         && stamp.vote.as_ref() == vote

@@ -14,7 +14,7 @@ use coffer_proto::wire::{APPEND_TARGET_BYTES, MAX_PEER_MESSAGE_BYTES};
 use coffer_storage::raft::{LogId, Vote, wire};
 use coffer_storage::{CopyLink, CopySender, Engine, StorageError, blocking};
 use futures::stream;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
@@ -137,7 +137,7 @@ impl Attempt {
             match peer.open_append(stream::iter([request])).await?.next().await.transpose()? {
                 Some(Ok(Some(matched))) if matched == self.offered => return Ok(self.vote),
                 Some(Ok(Some(matched))) => previous = matched,
-                Some(Err(StreamAppendError::HigherVote(vote))) => return Ok(vote),
+                Some(Err(AppendError::HigherVote(vote))) => return Ok(vote),
                 _ => return Err(PeerError::Ended { unanswered: 1 }.into()),
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_server::Raft as RaftRpc;
-use coffer_storage::raft::TypeConfig;
+use coffer_storage::raft::{TypeConfig, Vote};
 use futures::stream::BoxStream;
 use openraft::raft::VoteRequest;
 use parking_lot::Mutex;
@@ -16,6 +16,7 @@ use super::receive_copy::IncomingCopy;
 use super::route::{Route, RouteError};
 use super::{convert, receive_append, receive_snapshot, stored_votes};
 use crate::condition::NotServing;
+use crate::leadership::read_raft_state;
 use crate::member::{Member, Serving};
 
 /// The service `coffer.internal.v1.Raft` of a member.
@@ -56,8 +57,13 @@ impl RaftService {
     }
 
     /// The vote request in a message, if the caller requests a vote for itself.
-    fn vote_request(&self, from: u64, message: &pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, Status> {
-        let request = convert::vote_request_from_pb(message)
+    fn vote_request(
+        &self,
+        from: u64,
+        message: &pb::VoteRequest,
+        own_vote: Option<Vote>,
+    ) -> Result<VoteRequest<TypeConfig>, Status> {
+        let request = convert::vote_request_from_pb(message, own_vote)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         if request.vote.committed || request.vote.leader_id.voted_for != from {
             return Err(Status::failed_precondition("a candidate must request a vote for itself"));
@@ -106,7 +112,11 @@ impl RaftRpc for RaftService {
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let from = self.admit(&request)?;
         let serving = self.serving()?;
-        let request = self.vote_request(from, request.get_ref())?;
+        let own_vote = match request.get_ref().leadership_transfer {
+            true => read_raft_state(&self.member, &serving.raft, |state| *state.vote_ref()).await,
+            false => None,
+        };
+        let request = self.vote_request(from, request.get_ref(), own_vote)?;
         let response = serving.raft.vote(request).await.map_err(|error| stopped(&error))?;
         Ok(Response::new(convert::vote_response_to_pb(&response, self.member.stamp())))
     }
@@ -117,7 +127,7 @@ impl RaftRpc for RaftService {
     ) -> Result<Response<pb::VoteResponse>, Status> {
         let from = self.admit(&request)?;
         let serving = self.serving()?;
-        let request = self.vote_request(from, request.get_ref())?;
+        let request = self.vote_request(from, request.get_ref(), None)?;
         let response = serving.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
         Ok(Response::new(convert::vote_response_to_pb(&response, self.member.stamp())))
     }

@@ -8,13 +8,13 @@ use coffer_storage::raft::{LogId, TypeConfig};
 use futures::{StreamExt, stream};
 use openraft::errors::RPCError;
 use openraft::network::{NetBackoff, NetStreamAppend, NetVote, RPCOption};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest};
 
 use super::fake_peer::{Behaviour, Does, absent_peer, fake_peer};
 use crate::transport::Peer;
 use crate::transport::peer_error::PeerError;
 
-type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 fn log_id(index: u64) -> LogId {
     log_id_from_pb(&pb::RecordLogId { term: 1, index })
@@ -81,7 +81,10 @@ async fn a_conflict_is_passed_on_and_is_the_last() {
     )
     .await;
     assert_eq!(all.len(), 2);
-    assert!(matches!(&all[1], Ok(Err(StreamAppendError::Conflict(at))) if *at == log_id(2)), "{all:?}");
+    assert!(
+        matches!(&all[1], Ok(Err(AppendError::Conflict { log_id: at, .. })) if *at == log_id(2)),
+        "{all:?}"
+    );
 }
 
 #[tokio::test]
@@ -103,7 +106,7 @@ async fn a_silent_peer_is_given_up() {
     let vote = VoteRequest {
         vote: vote_from_pb(&pb::RecordVote { term: 2, member_id: 1, committed: false }),
         last_log_id: None,
-        leadership_transfer: false,
+        leadership_transfer_from: None,
     };
     let option = RPCOption::new(Duration::from_millis(200));
     assert!(peer.pre_vote(vote.clone(), option.clone()).await.is_err(), "silence is no vote");
@@ -116,7 +119,7 @@ async fn an_absent_peer_is_unreachable_and_grants_nothing() {
     let vote = VoteRequest {
         vote: vote_from_pb(&pb::RecordVote { term: 2, member_id: 1, committed: false }),
         last_log_id: None,
-        leadership_transfer: false,
+        leadership_transfer_from: None,
     };
     assert!(matches!(peer.pre_vote(vote.clone(), option()).await, Err(RPCError::Unreachable(_))));
     assert!(matches!(peer.vote(vote, option()).await, Err(RPCError::Unreachable(_))));

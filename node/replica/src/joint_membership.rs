@@ -1,0 +1,35 @@
+//! Completes a change of voters that an earlier leader has left half done.
+//!
+//! Coffer changes one voter at a time, which openraft does in a single entry. Releases up to 0.3.0 took two entries, with a joint
+//! membership between them. A joint membership needs majorities of both the old and the new voters, and openraft keeps a joint membership
+//! until the voters are changed again.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use coffer_storage::raft::Raft;
+use openraft::ChangeMembers;
+use openraft::async_runtime::WatchReceiver;
+
+use crate::leadership::linearize;
+use crate::time::Deadline;
+
+/// The pause between two attempts, and the timeout for a majority's confirmation in each.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Replaces a joint membership by its new voters, and then idles. A leader runs this function in each of its terms.
+pub async fn complete_joint_membership(raft: &Raft) -> Infallible {
+    while raft.metrics().borrow_watched().membership_config.get_joint_config().len() > 1 {
+        // openraft refuses the change until the first entry of this term is committed.
+        if linearize(raft, &Deadline::after(RETRY_INTERVAL)).await.is_ok() {
+            // Adding no voter yields the new voters. Members that are only among the old voters were being removed, so none is retained.
+            match raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()), false).await {
+                Ok(_) => tracing::info!("completed the change of voters that an earlier leader had begun"),
+                Err(error) => tracing::warn!(%error, "failed to complete a change of voters; will retry"),
+            }
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    std::future::pending().await
+}
