@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_millis(300);
 
 /// From now on this member takes over no leadership, and its peers know. Those that are stopping themselves, or are gone already, are noted
 /// in what `log` remembers of peers.
-pub(crate) async fn tell_stopping(member: &Arc<Member>, log: &LogStore) {
+pub(crate) async fn announce_stopping(member: &Arc<Member>, log: &LogStore) {
     member.begin_stopping();
     let incarnation = member.incarnation();
     let calls = member.peers().into_keys().map(|peer| async move {

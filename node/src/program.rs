@@ -20,7 +20,7 @@ use crate::{init_config, lifecycle, logging, manual, process, restore, test_paus
 const MIN_WORKERS: usize = 2;
 
 /// For the deepest documents and expressions, also without the optimiser. Only what is used takes memory.
-const STACK_BYTES: usize = 8 << 20;
+pub(crate) const STACK_BYTES: usize = 8 << 20;
 
 /// What reads, writes or closes at a second signal gets this long.
 const KILLED_GRACE: Duration = Duration::from_secs(1);
@@ -74,9 +74,7 @@ fn run(args: &RunArgs) -> Exit {
     if let Err(error) = start_chaos() {
         return refuse(&error);
     }
-    let workers = std::thread::available_parallelism().map_or(MIN_WORKERS, |n| n.get().max(MIN_WORKERS));
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(workers).thread_stack_size(STACK_BYTES).enable_all();
+    let mut builder = runtime_builder();
     let stacks = RuntimeStacks::of(&mut builder);
     let runtime = match builder.build() {
         Ok(runtime) => runtime,
@@ -107,6 +105,14 @@ fn run(args: &RunArgs) -> Exit {
     test_pause::before_exit();
     tracing::info!(status = exit.code(), reason = %exit, "exit");
     exit
+}
+
+/// The settings of the runtime that one member runs on.
+pub(crate) fn runtime_builder() -> tokio::runtime::Builder {
+    let workers = std::thread::available_parallelism().map_or(MIN_WORKERS, |n| n.get().max(MIN_WORKERS));
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(workers).thread_stack_size(STACK_BYTES).enable_all();
+    builder
 }
 
 /// Before anything is read or written.

@@ -18,6 +18,7 @@
 
 mod blocking;
 mod checkpoint;
+mod clock;
 mod cluster_time;
 mod disk_space;
 pub mod encrypted_fs;
@@ -55,6 +56,7 @@ pub mod raft {
 
 pub use blocking::blocking;
 pub use checkpoint::{Checkpointer, CheckpointerHandle};
+pub use clock::Clock;
 pub use cluster_time::ClusterTime;
 pub use coffer_search::{DEFAULT_NAME as DEFAULT_SEARCH_INDEX, IndexKind as SearchIndexKind};
 pub use disk_space::{DiskSpace, Room};

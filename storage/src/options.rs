@@ -6,7 +6,7 @@ use coffer_disk::{Disk, machine_disk};
 use coffer_keyring::RaftGeneration;
 use coffer_memory::Budget;
 
-use crate::Thresholds;
+use crate::{Clock, Thresholds};
 
 /// The first directory of the Raft log; the prefix of all others.
 pub(crate) const RAFT_DIR: &str = "raft";
@@ -21,6 +21,8 @@ pub struct StorageOptions {
     pub data_dir: PathBuf,
     /// The underlying disk; tests use a faulty one.
     pub disk: Arc<dyn Disk>,
+    /// The member's wall clock, which dates the log's entries.
+    pub clock: Clock,
     /// Size of the block cache, shared by all instances.
     pub block_cache_bytes: usize,
     /// Whether each database has its own part of that, which ends with it. A tenant's always has.
@@ -59,6 +61,7 @@ impl StorageOptions {
         Self {
             data_dir: data_dir.into(),
             disk: machine_disk(),
+            clock: Clock::system(),
             block_cache_bytes: 64 << 20,
             own_caches: false,
             // A quarter of the replay limit, so that flushes for memory rarely precede the checkpoint.

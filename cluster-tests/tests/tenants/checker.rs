@@ -1,51 +1,28 @@
 //! Somebody who holds every key but a tenant's: reads the files, the backups and the memory of members.
 
-use std::collections::{BTreeMap, BTreeSet};
+#[path = "../../../node/src/tests/tenants/backup_contents.rs"]
+mod backup_contents;
+
 use std::path::Path;
-use std::sync::Arc;
 
 use anyhow::Context;
-use coffer_archive::store::{Directory, Store};
-use coffer_archive::{ArchiveError, Catalog, Chain, Cmks, LogReader, Manifest, RestorePlan, SecretOpener};
 use coffer_cluster_tests::Cluster;
 use coffer_cluster_tests::files::files_under;
 use coffer_cluster_tests::live_keys::LiveKeys;
 use coffer_cluster_tests::memory_scan::{Found, Needles};
-use coffer_keyring::kms::KeyName;
-use coffer_keyring::kms::local::LocalKms;
-use coffer_keyring::secret::SecretArena;
-use coffer_keyring::{DatabaseId, KeyVersion, StagedKey, TenantId, TenantKey, WrappedTenantKey};
-use coffer_proto::MANAGED_KEY;
-use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::log_entry::Payload;
-use coffer_proto::internal::v1::{Command, ImageHead, LogEntry, SealedSection, SystemRecord, TenantRecord};
-use coffer_storage::encrypted_fs::direct::Files;
-use coffer_storage::encrypted_fs::{EncryptionKey, KeySource, check_header};
-use coffer_storage::{StorageOptions, SystemKind};
-use prost::Message;
 
-/// One key, whatever version a file asks for.
-struct AnyVersion([u8; 32]);
+use self::backup_contents::{BackupContents, is_in_any, is_open_table};
 
-impl KeySource for AnyVersion {
-    fn current(&self) -> Option<Arc<EncryptionKey>> {
-        None
-    }
-
-    fn version(&self, version: u32) -> Option<Arc<EncryptionKey>> {
-        EncryptionKey::new(version, self.0.into()).ok().map(Arc::new)
-    }
-}
-
-fn has(bytes: &[u8], marker: &str) -> bool {
-    coffer_testkit::search::contains(bytes, marker.as_bytes())
+/// Reads a store of backups with the replica set's key, and with every customer key that works now.
+pub async fn read_backups(cluster: &Cluster, store: &str) -> anyhow::Result<BackupContents> {
+    BackupContents::read(cluster.kms().dir(), cluster.kms().cmk(), Path::new(store)).await
 }
 
 /// Whether any file of a member has `marker`, as it is or under any key of that member.
 pub async fn is_in_files(cluster: &Cluster, member: u64, marker: &str) -> anyhow::Result<bool> {
     let dir = cluster.member(member).data_dir();
     let keys = LiveKeys::read(&dir, cluster.kms().dir()).await?;
-    is_in_dir(&dir, &[keys.master, keys.raft, keys.databases].concat(), marker)
+    is_in_any(&files_under(&dir)?, &[keys.master, keys.raft, keys.databases].concat(), marker)
 }
 
 /// How many tables of a database any key of a member opens. They are compressed, so no marker would be found in them.
@@ -57,225 +34,6 @@ pub async fn open_tables(cluster: &Cluster, member: u64, database: &str) -> anyh
         .into_iter()
         .filter(|path| path.to_string_lossy().contains(&format!("/{id:016x}/")));
     Ok(own.filter(|path| is_open_table(path, &keys)).count())
-}
-
-fn is_open_table(path: &Path, keys: &[Vec<u8>]) -> bool {
-    let disk = StorageOptions::new(path).disk;
-    let opens = |key: &Vec<u8>| {
-        matches!(check_header(&*disk, &AnyVersion(key.as_slice().try_into().unwrap()), path), Ok(Some(_)))
-    };
-    path.extension().is_some_and(|extension| extension == "sst") && keys.iter().any(opens)
-}
-
-fn is_in_dir(dir: &Path, keys: &[Vec<u8>], marker: &str) -> anyhow::Result<bool> {
-    let mut readers = Vec::new();
-    for key in keys {
-        let key = Arc::new(AnyVersion(key.as_slice().try_into()?));
-        readers.push(Files::new(StorageOptions::new(dir).disk, Some(key)));
-    }
-    for path in files_under(dir)? {
-        // The member may just have deleted it.
-        let Ok(mut bytes) = std::fs::read(&path) else { continue };
-        if has(&bytes, marker) {
-            return Ok(true);
-        }
-        for mut file in readers.iter().filter_map(|reader| reader.stream(&path).ok()) {
-            // What precedes an error counts too.
-            for piece in bytes.chunks_mut(4096) {
-                if !file.read(piece).is_ok_and(|length| length > 0) {
-                    break;
-                }
-            }
-            if has(&bytes, marker) {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
-}
-
-/// All that somebody finds in a store of backups who has the replica set's key, and every customer key that works at that moment.
-#[derive(Default)]
-pub struct Backups {
-    /// Keys and values of databases, and entries of the log.
-    plain: Vec<u8>,
-    /// The halves that came with images, and their files.
-    halves: BTreeSet<Vec<u8>>,
-    files: BTreeMap<String, Vec<u8>>,
-    sections: Vec<(DatabaseId, SealedSection)>,
-    /// Every copy of a tenant's record, wherever it is.
-    records: Vec<TenantRecord>,
-    tenant_keys: Arc<Vec<TenantKey>>,
-}
-
-impl Backups {
-    pub async fn read(cluster: &Cluster, store: &str) -> anyhow::Result<Self> {
-        let first = Self::default().fill(cluster, store).await?;
-        let kms = LocalKms::open(cluster.kms().dir())?;
-        let mut tenant_keys = Vec::new();
-        for record in first.records.iter().filter(|record| !record.wrapped_key.is_empty()) {
-            let wrapped = WrappedTenantKey {
-                key_material_id: None,
-                newest: record.wrapped_key.to_vec(),
-                older: record.older_keys.to_vec(),
-            };
-            tenant_keys.extend(match record.key.as_str() {
-                MANAGED_KEY => Some(TenantKey::from_managed(TenantId(record.id), wrapped)?),
-                key => {
-                    TenantKey::unwrap(TenantId(record.id), &kms, &KeyName::parse(key)?, &wrapped).await.ok()
-                }
-            });
-        }
-        // With these keys, the databases from before a conversion can be read too.
-        let records = first.records;
-        Self { records, tenant_keys: Arc::new(tenant_keys), ..Self::default() }.fill(cluster, store).await
-    }
-
-    /// Whether `marker` is in a database or in the log.
-    pub fn show(&self, marker: &str) -> anyhow::Result<bool> {
-        let opened = self.sections.iter().flat_map(|(id, section)| {
-            self.tenant_keys
-                .iter()
-                .filter_map(|key| key.open_section(section.key_version, *id, &section.bytes))
-        });
-        Ok(has(&self.plain, marker)
-            || opened.into_iter().any(|section| has(&section, marker))
-            || is_in_dir(self.files_of(None)?.path(), &self.file_keys()?, marker)?)
-    }
-
-    /// How many tables in the images of a database can be opened. They are compressed, so no marker would be found in them.
-    pub fn open_tables(&self, database: u64) -> anyhow::Result<usize> {
-        let dir = self.files_of(Some(database))?;
-        let keys = self.file_keys()?;
-        Ok(files_under(dir.path())?.iter().filter(|path| is_open_table(path, &keys)).count())
-    }
-
-    fn files_of(&self, database: Option<u64>) -> anyhow::Result<tempfile::TempDir> {
-        let dir = tempfile::tempdir()?;
-        let prefix = database.map(|id| format!("{id}-")).unwrap_or_default();
-        let mut own = self.files.iter().filter(|(name, _)| name.starts_with(&prefix));
-        own.try_for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes))?;
-        Ok(dir)
-    }
-
-    /// Each half alone, and combined with each version of each tenant's key.
-    fn file_keys(&self) -> anyhow::Result<Vec<Vec<u8>>> {
-        let mut keys = self.halves.clone();
-        for half in &self.halves {
-            let mut half = BTreeMap::from([(KeyVersion::FIRST, half.as_slice().try_into()?)]);
-            let half = StagedKey::of_bytes(DatabaseId(1), None, &mut half)?.key().context("no half")?;
-            for key in self.tenant_keys.iter() {
-                let combined = (1..=key.version()).filter_map(|version| key.file_key(version, &half));
-                keys.extend(combined.map(|key| key.bytes().to_vec()));
-            }
-        }
-        Ok(keys.into_iter().collect())
-    }
-
-    async fn fill(mut self, cluster: &Cluster, store: &str) -> anyhow::Result<Self> {
-        let store = Store::new(Arc::new(Directory(store.into())));
-        let cmks = Cmks {
-            kms: Arc::new(LocalKms::open(cluster.kms().dir())?),
-            runtime: tokio::runtime::Handle::current(),
-            role_arn: String::new(),
-            accepted: vec![cluster.kms().cmk().clone()],
-            standbys: Vec::new(),
-            accepts_plain: false,
-        };
-        let opener = self.secret_opener();
-        tokio::task::spawn_blocking(move || {
-            let catalog = Catalog::read(&store, &Catalog::clusters(&store)?[0])?;
-            for (listed, backup) in catalog.backups() {
-                let chain = listed.open(&cmks)?.with_tenant_keys(opener.clone());
-                for name in listed.place.tenant_wraps()?.values().flatten() {
-                    self.records.extend(chain.tenant_wrap(name)?);
-                }
-                self.add_backup(&chain, backup.id)?;
-                self.add_log(LogReader::new(&chain, RestorePlan::longest(listed, backup).segments))?;
-            }
-            Ok(self)
-        })
-        .await?
-    }
-
-    /// Opens the secret of a conversion with a tenant's key, or finds it in a record.
-    fn secret_opener(&self) -> SecretOpener {
-        let keys = self.tenant_keys.clone();
-        let found = Vec::from_iter(self.records.iter().filter_map(|record| record.conversion_secret.clone()));
-        Arc::new(move |sealed| {
-            let in_record = found.iter().filter(|one| one.sealed.as_ref() == Some(sealed));
-            let mut in_record = in_record.filter_map(|one| one.secret.as_ref().try_into().ok());
-            let opened = keys.iter().find_map(|key| key.open_secret(sealed.key_version, &sealed.bytes));
-            Ok(opened.or_else(|| SecretArena::new().adopt(&mut in_record.next()?).ok()))
-        })
-    }
-
-    fn add_backup(&mut self, chain: &Chain, id: u64) -> anyhow::Result<()> {
-        let tenants = [b"S", &SystemKind::Tenant.number().to_be_bytes()[..]].concat();
-        for database in &Manifest::read(chain, id)?.databases {
-            if_it_opens(chain.read_database(database, |chunk| {
-                for (key, value) in chunk.entries() {
-                    self.plain.extend([key, value].concat());
-                    match key {
-                        [0] => self
-                            .halves
-                            .extend(ImageHead::decode(value).unwrap().halves.into_values().map(Vec::from)),
-                        [0, name @ .., 0, _, _, _, _, _, _, _, _] => {
-                            let name = format!("{}-{id}-{}", database.id, String::from_utf8_lossy(name));
-                            self.files.entry(name).or_default().extend(value);
-                        }
-                        _ if database.id == 0 && key.starts_with(&tenants) => {
-                            self.records.push(
-                                TenantRecord::decode(SystemRecord::decode(value).unwrap().value).unwrap(),
-                            );
-                        }
-                        _ => {}
-                    }
-                }
-                Ok::<_, ArchiveError>(())
-            }))?;
-        }
-        Ok(())
-    }
-
-    fn add_log(&mut self, mut log: LogReader) -> anyhow::Result<()> {
-        while let Some(mut segment) = log.next_segment()? {
-            for index in segment.name().first..segment.name().end {
-                for (database, _) in segment.parts(index) {
-                    let Some(entry) = if_it_opens(segment.entry(index, database))? else { continue };
-                    self.plain.extend(&entry);
-                    if let Some(Payload::Command(command)) = LogEntry::decode(entry)?.payload {
-                        self.add_command(Command::decode(command)?)?;
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn add_command(&mut self, command: Command) -> anyhow::Result<()> {
-        match command.action {
-            Some(Action::Effects(effects)) => self.sections.extend(
-                effects
-                    .sections
-                    .into_iter()
-                    .filter_map(|one| Some((DatabaseId(one.database_id), one.sealed?))),
-            ),
-            Some(Action::PutSystemRecord(put)) if put.kind == SystemKind::Tenant.number() => {
-                self.records.push(TenantRecord::decode(put.value)?);
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-}
-
-/// `None` if the key is destroyed or out of reach.
-fn if_it_opens<T>(read: Result<T, ArchiveError>) -> Result<Option<T>, ArchiveError> {
-    match read {
-        Err(ArchiveError::Shredded(_) | ArchiveError::NeedsTenantKey(_)) => Ok(None),
-        read => read.map(Some),
-    }
 }
 
 /// The id of a database.

@@ -1,4 +1,5 @@
-//! `coffer tenant erase` and its receipt, when something gets in the way. `life` has the erasure that nothing disturbs.
+//! `coffer tenant erase` and its receipt, when something gets in the way. `life` has the erasure that nothing disturbs, and
+//! `coffer-node`'s tests kill the leader at each step.
 
 use bson::doc;
 use coffer_client::tenants::is_erased;
@@ -82,68 +83,5 @@ async fn no_restore_brings_back_an_erased_tenant_or_frees_its_names() -> anyhow:
     run(&cluster, &["tenant", "release", "acme", "--yes"]).await?;
     insert(&cluster, "shop", vec![doc! {}]).await?;
     assert_eq!(count(&cluster, "shop").await?, Ok(1));
-    cluster.finish()
-}
-
-/// An erasure has about twenty entries, and each round takes seconds. Two tests share the rounds.
-#[cfg(any(feature = "simulation", feature = "bench"))]
-mod no_receipt_claims_too_much {
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn when_the_leader_is_killed_after_an_odd_entry() -> anyhow::Result<()> {
-        super::kill_after_every_other_entry(1).await
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn when_the_leader_is_killed_after_an_even_entry() -> anyhow::Result<()> {
-        super::kill_after_every_other_entry(2).await
-    }
-}
-
-#[cfg(any(feature = "simulation", feature = "bench"))]
-async fn kill_after_every_other_entry(first: u64) -> anyhow::Result<()> {
-    use super::checker::Backups;
-    use super::kill_leader_after;
-
-    let mut cluster = builder("tenant-erasure-kills").chaos_build().start().await?;
-    set_rule(&cluster).await?;
-    let store = back_up(&cluster).await?;
-    for entries in (first..).step_by(2) {
-        let name = format!("t{entries}");
-        let database = format!("{name}_shop");
-        let marker = format!("q7Zk-{name}-Wd93");
-        insert(&cluster, &database, vec![doc! { "text": &marker }]).await?;
-        moment(&cluster).await?;
-        assert!(Backups::read(&cluster, &store).await?.show(&marker)?);
-
-        let order = ["tenant", "erase", &name, "--after", "0s", "--yes"];
-        let was_over = kill_leader_after(&mut cluster, entries, &order, is_erased).await?;
-        // Each claim is checked in the first receipt that makes it.
-        let mut unchecked = vec!["databases", "backups"];
-        wait_for("a complete receipt", SOON, async || {
-            let statement = receipt(&cluster, &name).await.map_err(|error| error.to_string())?;
-            let claims = statement["destroyed"].to_string();
-            for claim in Vec::from_iter(unchecked.extract_if(.., |claim| claims.contains(*claim))) {
-                let is_left = match claim {
-                    "databases" => cluster
-                        .client()
-                        .unwrap()
-                        .list_databases()
-                        .await
-                        .unwrap()
-                        .iter()
-                        .any(|one| one.name == database),
-                    _ => Backups::read(&cluster, &store).await.unwrap().show(&marker).unwrap(),
-                };
-                assert!(!is_left, "after {entries} entries: {statement}");
-            }
-            if statement["complete"] == true { Ok(()) } else { Err(statement.to_string()) }
-        })
-        .await?;
-        assert!(unchecked.is_empty(), "{unchecked:?}");
-        if was_over {
-            assert!(entries > 6, "an erasure has more steps than {entries}");
-            break;
-        }
-    }
     cluster.finish()
 }

@@ -5,7 +5,7 @@ use coffer_client::tenants::{MANAGED_KEY, TenantState, is_erased};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, invariants};
 
-use super::checker::{Backups, id_of, is_in_files};
+use super::checker::{id_of, is_in_files, read_backups};
 use super::{
     MARKER, OF_THE_SET, REVOKED, SOON, SUSPENDED, all_are, builder, count, insert, marked, moment, new_key,
     run, set_rule, until_cleaned, until_details,
@@ -15,7 +15,7 @@ use crate::key_services::{back_up, backed_up};
 /// Whether the keys that work now find a document of acme in the backups. They must always find the neighbour's.
 async fn backups_show_acme(cluster: &Cluster, store: &str, database: u64) -> anyhow::Result<bool> {
     moment(cluster).await?;
-    let backups = Backups::read(cluster, store).await?;
+    let backups = read_backups(cluster, store).await?;
     assert!(backups.show(OF_THE_SET)?);
     let in_log = backups.show(MARKER)?;
     assert_eq!(in_log, backups.open_tables(database)? > 0, "the log and the images need the same key");

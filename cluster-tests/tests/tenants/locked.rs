@@ -7,7 +7,7 @@ use coffer_cluster_tests::mongo_connection::{MongoConnection, Refusal, refusal_c
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, invariants, wait_for};
 
-use super::checker::{Backups, id_of, in_memory, is_in_files, open_tables};
+use super::checker::{id_of, in_memory, is_in_files, open_tables, read_backups};
 use super::{
     MARKER, OF_THE_SET, REVOKED, SOON, all_are, builder, count, create, create_for, marked, replace, run,
     until, until_cleaned,
@@ -153,7 +153,7 @@ async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that
     // The restore reads a chain from before the conversion, which needs the tenant's key now.
     run(&cluster, &["restore", "shop", "--as", "shop_before", "--backup", &first.to_string()]).await?;
     assert_eq!(count(&cluster, "shop_before").await?, Ok(500));
-    assert!(Backups::read(&cluster, &store).await?.show(MARKER)?);
+    assert!(read_backups(&cluster, &store).await?.show(MARKER)?);
 
     shop.insert_many(marked(500..600), InsertManyOptions::default()).await?;
     run(&cluster, &["restore", "shop", "--as", "shop_copy"]).await?;
@@ -164,7 +164,7 @@ async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;
     assert_eq!(count(&cluster, "shop").await?, Err(REVOKED));
-    assert!(!Backups::read(&cluster, &store).await?.show(MARKER)?);
+    assert!(!read_backups(&cluster, &store).await?.show(MARKER)?);
     let printed = cluster
         .member(1)
         .cofferd(&["backup", "cat", &store, "shop.c", "--backup", &first.to_string()])
@@ -192,11 +192,11 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
 
     client.database("kept").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
     client.backups().ship_log().await?;
-    assert!(Backups::read(&cluster, &store).await?.show(MARKER)?, "the tenant's key opens its log");
+    assert!(read_backups(&cluster, &store).await?.show(MARKER)?, "the tenant's key opens its log");
 
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;
-    let backups = Backups::read(&cluster, &store).await?;
+    let backups = read_backups(&cluster, &store).await?;
     assert!(backups.show(OF_THE_SET)? && !backups.show(MARKER)?);
     assert_eq!(backups.open_tables(id_of(&cluster, "acme_shop").await?)?, 0);
     // Shredding it purges the log.

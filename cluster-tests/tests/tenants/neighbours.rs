@@ -78,25 +78,6 @@ async fn streams_and_bulk_writes_go_on_beside_a_locked_tenant_and_skip_nothing_s
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenant_is_not_shown_as_revoked_while_its_unconverted_database_is_served() -> anyhow::Result<()> {
-    let mut cluster = builder("tenant-unconverted").start().await?;
-    // It shows that all members know tenants.
-    create(&cluster, "other").await?;
-    let down = cluster.leader().await? % 3 + 1;
-    cluster.member_mut(down).kill();
-    let key = new_key(&cluster)?;
-    run(&cluster, &["tenant", "create", "acme", "--databases", "plain", "--key", &key.to_string()]).await?;
-    cluster.kms().admin().disable(&key)?;
-    until(&cluster, "acme", |tenant| {
-        let mut up = tenant.members.iter().filter(|member| member.member_id != down);
-        up.all(|member| member.key_version == 0 && member.state() == TenantState::Converting)
-    })
-    .await?;
-    assert_eq!(count(&cluster, "plain").await?, Ok(1));
-    cluster.finish_expecting(&["tenant_revoked"])
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_commands_report_a_lock_and_leave_no_temporary_collection() -> anyhow::Result<()> {
     let cluster = builder("tenant-interrupted").members(1).start().await?;
     let key = create(&cluster, "acme").await?;

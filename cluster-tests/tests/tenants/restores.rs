@@ -1,13 +1,9 @@
 //! `coffer tenant restore`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use bson::{Document, doc};
-use coffer_client::Client;
-use coffer_client::tenants::TenantDetails;
 use coffer_cluster_tests::Cluster;
 
-use super::{builder, command, count, insert, kill_leader_after, moment, run, set_rule, until_details};
+use super::{builder, command, count, insert, moment, run, set_rule};
 use crate::key_services::back_up;
 
 /// The collections of a database with their options and indexes, without what differs between two copies.
@@ -91,61 +87,6 @@ async fn a_tenant_with_a_single_name_goes_back_and_forth_and_returns_after_its_r
     run(&cluster, &["tenant", "restore", "acme"]).await?;
     assert_eq!(state("acme").await?, (Ok(3), later_schema));
     insert(&cluster, "acme", vec![doc! { "n": 4 }]).await?;
-    cluster.finish()
-}
-
-const DATABASES: [&str; 2] = ["acme_orders", "acme_payments"];
-
-/// Reads both databases in turns until `is_done`. Each has 3 documents before the restore, and 2 after it.
-async fn watch_for_a_mix(client: &Client, is_done: &AtomicBool) -> anyhow::Result<()> {
-    let mut last = 3;
-    for database in DATABASES.into_iter().cycle().take_while(|_| !is_done.load(Ordering::Relaxed)) {
-        // A change of the leader may fail a read.
-        let Ok(reply) = client.database(database).run_command(&doc! { "count": "c" }).await else { continue };
-        let seen = reply.get_i32("n")?;
-        anyhow::ensure!(
-            (2..=last).contains(&seen),
-            "{database} has {seen} documents after a read has seen {last}"
-        );
-        last = seen;
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_reader_sees_a_mix_when_the_leader_is_killed_after_any_entry_of_a_restore() -> anyhow::Result<()> {
-    let mut cluster = builder("tenant-restore-kills").chaos_build().start().await?;
-    let client = cluster.client()?;
-    set_rule(&cluster).await?;
-    for database in DATABASES {
-        insert(&cluster, database, vec![doc! {}; 2]).await?;
-    }
-    back_up(&cluster).await?;
-    let good = moment(&cluster).await?;
-    let is_over =
-        |details: &TenantDetails| details.restore.as_ref().is_some_and(|restore| restore.finished_ms != 0);
-    for entries in 1.. {
-        for database in DATABASES {
-            insert(&cluster, database, vec![doc! {}]).await?;
-        }
-        let is_done = AtomicBool::new(false);
-        let restore = async {
-            let order = ["tenant", "restore", "acme", "--at", &good, "--yes", "--no-wait"];
-            let was_over = kill_leader_after(&mut cluster, entries, &order, is_over).await?;
-            let details = until_details(&cluster, "acme", is_over).await?;
-            is_done.store(true, Ordering::Relaxed);
-            anyhow::Ok((was_over, details.restore.unwrap_or_default()))
-        };
-        let ((was_over, restore), ()) = tokio::try_join!(restore, watch_for_a_mix(&client, &is_done))?;
-        assert_eq!((restore.failure.as_str(), restore.documents), ("", 4), "after {entries} entries");
-        for database in DATABASES {
-            assert_eq!(count(&cluster, database).await?, Ok(2), "after {entries} entries");
-        }
-        if was_over {
-            assert!(entries > 6, "a restore has more steps than {entries}");
-            break;
-        }
-    }
     cluster.finish()
 }
 

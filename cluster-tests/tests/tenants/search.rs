@@ -12,7 +12,7 @@ use coffer_testkit::seeded;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::checker::{Backups, in_memory, is_in_files};
+use super::checker::{in_memory, is_in_files, read_backups};
 use super::locked::{assert_equal, leaves_memory};
 use super::{REVOKED, SOON, all_are, builder, command, create, insert, moment, run};
 use crate::key_services::back_up;
@@ -238,7 +238,7 @@ async fn a_lock_leaves_no_term_and_no_vector_and_a_restore_brings_the_indexes_ba
     for marker in [TERM, VECTOR] {
         assert!(
             !in_memory(&mut cluster, 1, marker)?.is_empty()
-                && Backups::read(&cluster, &store).await?.show(marker)?
+                && read_backups(&cluster, &store).await?.show(marker)?
         );
     }
 
@@ -246,7 +246,7 @@ async fn a_lock_leaves_no_term_and_no_vector_and_a_restore_brings_the_indexes_ba
     all_are(&cluster, "acme", TenantState::Revoked).await?;
     let refusal = database.run_command(&aggregate(&with_words("own", "w1"), 1)).await.unwrap_err();
     assert_eq!(refusal.code(), Some(REVOKED));
-    let backups = Backups::read(&cluster, &store).await?;
+    let backups = read_backups(&cluster, &store).await?;
     for marker in [TERM, VECTOR] {
         assert!(!backups.show(marker)?, "{marker}");
         for member in cluster.ids() {

@@ -18,7 +18,7 @@ pub enum Bug {
     FlushedBeforeSync,
     /// `storage/src/log/raft_storage.rs`: a vote is granted before it is synced.
     VoteBeforeSync,
-    /// `storage/src/raft_types/mod.rs`: a restarted leader continues to lead in its old term.
+    /// `storage/src/simulation/replica_set.rs`: a restarted leader continues to lead in its old term.
     LeaderRestored,
     /// `storage/src/state_machine.rs`: committed entries are applied before this member's log contains them.
     ApplyAheadOfLog,

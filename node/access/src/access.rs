@@ -12,7 +12,7 @@ use std::time::Duration;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::GrantedRole;
-use coffer_replica::{Deadline, Member, MemberState, ServiceError, Serving, now_ms, term_that_has_begun};
+use coffer_replica::{Deadline, Member, MemberState, ServiceError, Serving, term_that_has_begun};
 use coffer_storage::streams::Namespaces;
 use coffer_tls::Presented;
 use parking_lot::Mutex;
@@ -430,7 +430,7 @@ impl Access {
         as_leader.unwrap_or_else(|| {
             let current_at =
                 self.member.freshness().current_at_ms(serving.engine.databases().published_index());
-            Duration::from_millis(now_ms().abs_diff(current_at))
+            Duration::from_millis(serving.now_ms().abs_diff(current_at))
         })
     }
 

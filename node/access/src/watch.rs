@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use coffer_keys::alerts::AlertKind;
-use coffer_replica::now_ms;
 use coffer_tls::MemberTls;
 use futures::{Stream, StreamExt};
 
@@ -105,7 +104,7 @@ fn close_refused(access: &Access, tls: &MemberTls) {
 /// Every member raises these, so that none has to stay up for the other owners to see them.
 fn alert_owners(access: &Access) {
     let Ok(users) = access.users() else { return };
-    let oldest = now_ms() - (DAY * OWNER_DAYS).as_millis() as i64;
+    let oldest = access.keys.member.now_ms() - (DAY * OWNER_DAYS).as_millis() as i64;
     let mut subjects = Vec::new();
     for grant in users.shared.owner_grants.iter().filter(|grant| grant.time_ms > oldest) {
         let subject = grant.time_ms.to_string();

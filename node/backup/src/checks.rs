@@ -6,7 +6,6 @@ use coffer_archive::time_text;
 use coffer_keys::rotation::plan::is_same_key;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
 use coffer_proto::v1::{BackupCheck, BackupInfo, BackupKeyCheck, CheckOutcome};
-use coffer_replica::now_ms;
 
 use crate::backups::{Backups, lock};
 use crate::leader::{Task, needed_keys, survey};
@@ -14,19 +13,19 @@ use crate::leader::{Task, needed_keys, survey};
 /// How much later than its period a check may be repeated and still count.
 const GRACE: Duration = Duration::from_secs(120);
 
-/// A check that ends now.
-pub(crate) fn found(outcome: CheckOutcome, reason: impl ToString) -> BackupCheck {
-    BackupCheck { outcome: outcome.into(), checked_ms: now_ms(), reason: reason.to_string() }
+/// A check that ends at `now_ms`.
+pub(crate) fn found(outcome: CheckOutcome, reason: impl ToString, now_ms: i64) -> BackupCheck {
+    BackupCheck { outcome: outcome.into(), checked_ms: now_ms, reason: reason.to_string() }
 }
 
 fn unknown(checked_ms: i64, reason: impl ToString) -> BackupCheck {
-    BackupCheck { checked_ms, ..found(CheckOutcome::Unknown, reason) }
+    found(CheckOutcome::Unknown, reason, checked_ms)
 }
 
 /// The last check of something that is checked every `period`.
-fn current(last: Option<BackupCheck>, period: Duration) -> BackupCheck {
+fn current(last: Option<BackupCheck>, period: Duration, now_ms: i64) -> BackupCheck {
     let Some(last) = last else { return unknown(0, "this leader has not checked it yet") };
-    let age = Duration::from_millis(now_ms().abs_diff(last.checked_ms));
+    let age = Duration::from_millis(now_ms.abs_diff(last.checked_ms));
     if last.outcome() == CheckOutcome::Good && age > period + GRACE {
         return unknown(last.checked_ms, "the next check is overdue");
     }
@@ -39,7 +38,7 @@ pub(crate) fn of_keys(backups: &Backups, record: &BackupRecord) -> Vec<BackupKey
     let period = backups.limits.ship_interval * needed_keys::PERIOD;
     let check = |(cmk, chains): (&str, Vec<&ChainRecord>)| BackupKeyCheck {
         cmk_arn: cmk.to_owned(),
-        check: Some(current(known.get(cmk).cloned(), period)),
+        check: Some(current(known.get(cmk).cloned(), period, backups.member.now_ms())),
         kept_until_ms: chains.iter().map(|chain| chain.kept_until_ms).max().unwrap_or(0),
     };
     needed_keys::needed(record).into_iter().map(check).collect()
@@ -53,7 +52,7 @@ pub(crate) fn outcome(key: &BackupKeyCheck) -> CheckOutcome {
 /// The check among `keys` of the key `cmk`; `None` for the empty one.
 pub(crate) fn of_key(keys: &[BackupKeyCheck], cmk: &str) -> Option<BackupCheck> {
     let own = keys.iter().find(|key| is_same_key(&key.cmk_arn, cmk)).and_then(|key| key.check.clone());
-    (!cmk.is_empty()).then(|| own.unwrap_or_else(|| current(None, Duration::ZERO)))
+    (!cmk.is_empty()).then(|| own.unwrap_or_else(|| current(None, Duration::ZERO, 0)))
 }
 
 /// A backup with the check of its key.
@@ -78,13 +77,13 @@ pub(crate) fn key_text(key: &BackupKeyCheck) -> Option<String> {
 /// Whether the stores have what they should.
 pub(crate) fn of_stores(backups: &Backups, record: &BackupRecord) -> BackupCheck {
     let leading = &backups.leading;
-    let surveyed = current(lock(&leading.surveyed).clone(), survey::PERIOD);
+    let surveyed = current(lock(&leading.surveyed).clone(), survey::PERIOD, backups.member.now_ms());
     let hidden = lock(&leading.hidden).clone();
     let outage = lock(&leading.problems).get(&Task::Log).map(|(_, text)| text.clone());
     let damage = Some(record.damage.clone()).filter(|what| !what.is_empty()).or(hidden.problem);
     let blind = (!hidden.is_known).then(|| "this leader has not looked for hidden objects yet".to_owned());
     match (damage, outage.or(blind).or(hidden.warnings.into_iter().next())) {
-        (Some(what), _) => BackupCheck { checked_ms: surveyed.checked_ms, ..found(CheckOutcome::Bad, what) },
+        (Some(what), _) => found(CheckOutcome::Bad, what, surveyed.checked_ms),
         (None, Some(doubt)) if surveyed.outcome() == CheckOutcome::Good => {
             unknown(surveyed.checked_ms, doubt)
         }
@@ -100,15 +99,15 @@ mod tests {
 
     #[test]
     fn only_a_recent_check_is_good() {
-        let aged =
-            |outcome, age_ms| Some(BackupCheck { checked_ms: now_ms() - age_ms, ..found(outcome, "") });
+        const NOW_MS: i64 = 1_800_000_000_000;
+        let aged = |outcome, age_ms: i64| Some(found(outcome, "", NOW_MS - age_ms));
         for (last, wanted) in [
             (None, Unknown),
             (aged(Good, 0), Good),
             (aged(Good, 600_000), Unknown),
             (aged(Bad, 600_000), Bad),
         ] {
-            assert_eq!(current(last, Duration::from_secs(30)).outcome(), wanted);
+            assert_eq!(current(last, Duration::from_secs(30), NOW_MS).outcome(), wanted);
         }
     }
 }

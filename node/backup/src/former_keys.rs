@@ -16,7 +16,7 @@ use coffer_proto::internal::v1::{
     BackupRecord, ChainRecord, ConversionSecret, DroppedDatabase, ErasedTenant, TenantRecord,
 };
 use coffer_proto::v1::ObjectLock;
-use coffer_replica::{Deadline, Serving, now_ms};
+use coffer_replica::{Deadline, Serving};
 use coffer_storage::{ADMIN, Engine, TenantRecords};
 
 use crate::backups::Backups;
@@ -83,7 +83,7 @@ pub async fn destroy(
         tenants.iter().filter_map(|(tenant, _)| tenant.conversion_secret.as_ref()?.last_chain).max();
     if let Some(last_chain) = last_chain {
         edit(serving, |record| {
-            begin_new_chain(record, last_chain, now_ms());
+            begin_new_chain(record, last_chain, serving.now_ms());
             Ok(())
         })
         .await?;
@@ -151,7 +151,7 @@ impl<'a> OpenedChain<'a> {
     /// The obstacle, if the store refuses to delete this chain's keys.
     fn lock(&self) -> Option<Obstacle> {
         let locked_until_ms = self.chain.head().first_until_ms;
-        (self.known.lock() != ObjectLock::None && locked_until_ms > now_ms()).then(|| Obstacle {
+        (self.known.lock() != ObjectLock::None && locked_until_ms > self.serving.now_ms()).then(|| Obstacle {
             problem: format!(
                 "chain {} is locked in the store until {}",
                 self.known.id,

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bson::spec::ElementType;
 use bson::{RawDocument, Timestamp};
 use bytes::Bytes;
-use coffer_replica::now_ms;
 
 /// The last timestamp, with its seconds in the upper half.
 static LAST: AtomicU64 = AtomicU64::new(0);
@@ -45,7 +44,10 @@ impl EmptyTimestamps {
 
 /// Later than all earlier ones of this member.
 fn next() -> u64 {
-    LAST.fetch_max(u64::try_from(now_ms() / 1000).unwrap_or(0) << 32, Ordering::Relaxed);
+    LAST.fetch_max(
+        u64::try_from(DateTime::now().timestamp_millis() / 1000).unwrap_or(0) << 32,
+        Ordering::Relaxed,
+    );
     LAST.fetch_add(1, Ordering::Relaxed) + 1
 }
 
@@ -66,6 +68,9 @@ mod tests {
         let mut filled = Document::from_reader(&EmptyTimestamps { are_kept: false }.fill(bytes)[..]).unwrap();
         let [a, b] = ["a", "b"].map(|name| filled.insert(name, empty).unwrap().as_timestamp().unwrap());
         assert_eq!(filled, given);
-        assert!(a < b && (now_ms() / 1000 - i64::from(a.time)).abs() < 60, "{a}, {b}");
+        assert!(
+            a < b && (DateTime::now().timestamp_millis() / 1000 - i64::from(a.time)).abs() < 60,
+            "{a}, {b}"
+        );
     }
 }

@@ -15,7 +15,7 @@ use bson::{Document, doc};
 use coffer_replica::LeadershipWatch;
 use coffer_replica::RaftView;
 use coffer_replica::membership::members;
-use coffer_replica::{Member, Serving, now_ms};
+use coffer_replica::{Member, Serving};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -150,7 +150,7 @@ impl Topology {
             let standing = self.current().standing;
             if standing == Standing::Primary {
                 // So that it is not considered stale when it becomes a follower.
-                self.member.freshness().committed(0, now_ms());
+                self.member.freshness().committed(0, self.member.now_ms());
             }
             let is_elected = standing == Standing::Elected;
             let raft_changed = async { server.as_mut()?.roles_changed().await.then_some(()) };

@@ -38,7 +38,7 @@ pub struct Keys {
 impl Keys {
     /// What `member` holds that uses the customer's key by `access`.
     pub fn new(member: Arc<Member>, access: Arc<KeyAccess>) -> Arc<Self> {
-        let alerts = Arc::new(Alerts::new(member.identity().member_id.0));
+        let alerts = Arc::new(Alerts::new(member.identity().member_id.0, member.clock().clone()));
         Arc::new(Self {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),
@@ -73,7 +73,7 @@ impl Keys {
         let mut status = self.status.write();
         let before = status.regions.clone();
         change(&mut status);
-        self.inventory.probed(&before, &status);
+        self.inventory.probed(&before, &status, self.member.now_ms());
     }
 
     /// The page that explains why the member is in the state that it is in; `None` in health.

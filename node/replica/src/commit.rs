@@ -16,7 +16,7 @@ use crate::member::Serving;
 use crate::propose::RetryToken;
 use crate::sequencers::{Sequenced, Work};
 use crate::submission::{applied, sequenced};
-use crate::time::{Deadline, now_ms};
+use crate::time::Deadline;
 
 impl Serving {
     /// Runs an evaluation of a transaction where it may block, within the limits of its request.
@@ -63,7 +63,7 @@ impl Serving {
                 feature: features.version(),
                 time_ms,
                 retry,
-                now_ms: now_ms(),
+                now_ms: self.engine.now_ms(),
                 seed: rand::random(),
                 ..Command::default()
             };

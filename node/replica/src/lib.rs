@@ -25,6 +25,7 @@ mod legacy;
 mod log_clock;
 mod member;
 pub mod membership;
+mod pause_points;
 mod peer_calls;
 mod proposal_queue;
 mod propose;
@@ -57,6 +58,7 @@ pub use leadership::{linearize, refuse_unless_leader, wait_applied};
 pub use leadership_watch::{LeadershipWatch, each_term};
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, PeerRecord, Serving, has_cluster};
+pub use pause_points::{PausePoint, PausePoints};
 pub use peer_calls::{
     MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce,
 };
@@ -68,7 +70,7 @@ pub use requests::{Requests, Weight};
 pub use sequencers::WRITE_PAUSES;
 pub use set_up::{RaftTimes, raft_options, set_up_raft, start_set};
 pub use span::{Span, SpanError};
-pub use time::{Deadline, now_ms};
+pub use time::Deadline;
 pub use transfer::{HandOverError, Ineligible, hand_over, transfer};
 pub use trust::{Claim, KnownKeys, PeerTrust};
 pub use validation_warnings::{VALIDATION_WARNINGS, warned};

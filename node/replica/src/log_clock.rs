@@ -28,7 +28,7 @@ use tokio::task::spawn_blocking;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::leadership::{leads, refuse_unless_leader};
-use crate::time::{Deadline, now_ms};
+use crate::time::Deadline;
 
 /// Tells the log time at a leader.
 pub struct LogClock {
@@ -53,12 +53,6 @@ struct TermTime {
     term: u64,
     base_ms: i64,
     since: Instant,
-}
-
-impl Default for LogClock {
-    fn default() -> Self {
-        Self::with_wall(now_ms)
-    }
 }
 
 impl LogClock {

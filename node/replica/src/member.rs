@@ -15,7 +15,7 @@ use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_storage::raft::{Raft, wire};
-use coffer_storage::{Engine, FEATURE, LogStore};
+use coffer_storage::{Clock, Engine, FEATURE, LogStore};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -25,6 +25,7 @@ use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
 use crate::log_clock::LogClock;
+use crate::pause_points::{MemberPausePoints, PausePoint, PausePoints};
 use crate::proposal_queue::ProposalQueue;
 use crate::read_index::ReadIndex;
 use crate::requests::Requests;
@@ -36,6 +37,8 @@ use crate::trust::{PeerTrust, Showing};
 pub struct Member {
     identity: MemberIdentity,
     limits: Limits,
+    clock: Clock,
+    pause_points: PausePoints,
     requests: Requests,
     started: Instant,
     condition: watch::Sender<Condition>,
@@ -58,12 +61,24 @@ pub struct Member {
 impl Member {
     /// A member that is Starting.
     pub fn new(identity: MemberIdentity, limits: Limits) -> Arc<Self> {
+        Self::with_clock(identity, limits, Clock::system(), PausePoints::default())
+    }
+
+    /// A member in the state Starting that reads the time from `clock`, and that a test can stop at `pause_points`.
+    pub fn with_clock(
+        identity: MemberIdentity,
+        limits: Limits,
+        clock: Clock,
+        pause_points: PausePoints,
+    ) -> Arc<Self> {
         let reason = "reading the configuration and opening the data directory".to_owned();
         let (condition, _) = watch::channel(Condition { state: MemberState::Starting, reason });
         Arc::new(Self {
             trust: PeerTrust::new(identity.clone()),
             identity,
             limits,
+            clock,
+            pause_points,
             requests: Requests::new(limits),
             started: Instant::now(),
             condition,
@@ -90,6 +105,16 @@ impl Member {
     /// How much it takes on at once.
     pub fn limits(&self) -> &Limits {
         &self.limits
+    }
+
+    /// The member's wall clock.
+    pub fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// The time on the member's wall clock, in milliseconds since 1970.
+    pub fn now_ms(&self) -> i64 {
+        self.clock.now_ms()
     }
 
     /// Runs the requests of clients.
@@ -438,6 +463,7 @@ pub struct Serving {
     pub(crate) read_index: ReadIndex,
     pub(crate) proposals: ProposalQueue,
     pub(crate) sequencers: Arc<Sequencers>,
+    pause_points: MemberPausePoints,
 }
 
 impl Serving {
@@ -448,8 +474,10 @@ impl Serving {
         engine: Arc<Engine>,
         log: LogStore,
         keyring: Keyring,
-        log_clock: LogClock,
     ) -> Self {
+        let clock = member.clock.clone();
+        let log_clock = LogClock::with_wall(move || clock.now_ms());
+        let pause_points = member.pause_points.of_member(member.identity.member_id.0);
         let proposals = ProposalQueue::start(raft.clone());
         let sequencers = Sequencers::new(raft.clone(), engine.clone(), proposals.clone());
         let read_index = ReadIndex::start(member, raft.clone(), log.clone());
@@ -465,7 +493,18 @@ impl Serving {
             read_index,
             proposals,
             sequencers,
+            pause_points,
         }
+    }
+
+    /// The time on the member's wall clock, in milliseconds since 1970.
+    pub fn now_ms(&self) -> i64 {
+        self.engine.now_ms()
+    }
+
+    /// Waits here if a test has asked the member to stop at `point`. In shipped programs, this function is empty.
+    pub async fn reach(&self, point: PausePoint) {
+        self.pause_points.reach(point).await;
     }
 
     /// Lets clients' reads rely for so long on a majority's confirmation of this leader.

@@ -30,7 +30,7 @@ use crate::member::Serving;
 use crate::refusal::Refusal;
 use crate::requests::refusal;
 use crate::submission::{Submission, applied, in_time, queue, submit, write_error};
-use crate::time::{Deadline, now_ms};
+use crate::time::Deadline;
 use crate::validation_warnings::warned;
 
 /// The commands of one call: they share a deadline, a retry token, their timestamp and random seed, and are numbered.
@@ -296,7 +296,8 @@ impl Proposer {
         term: u64,
         turn: T,
     ) -> Result<CommandResult, ServiceError> {
-        let command = agreed_command(action, self.serving.features())?;
+        let command =
+            Command { now_ms: self.serving.now_ms(), ..agreed_command(action, self.serving.features())? };
         let answer = queue(&self.serving, &command, term, Some(self.serving.log.trace_write())).await;
         let answered = tokio::spawn(async move {
             let answer = applied(answer).await;
@@ -322,7 +323,7 @@ impl Proposer {
 /// A command that no retry is recognised of, and which therefore needs no log time.
 fn command(action: Action) -> Command {
     let feature = required_feature(&action);
-    Command { format: FORMAT, feature, now_ms: now_ms(), action: Some(action), ..Command::default() }
+    Command { format: FORMAT, feature, action: Some(action), ..Command::default() }
 }
 
 /// Whether the replica set is set to record no events. A member that can't tell is about to stop.
@@ -352,7 +353,8 @@ pub async fn propose_system(
     let deadline = Deadline::after(limit);
     let command = command(action);
     let feature = command.feature.max(serving.features().version());
-    let commands = vec![Command { feature, skips_events: skips_events(serving), ..command }];
+    let commands =
+        vec![Command { feature, now_ms: serving.now_ms(), skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
     let submitted =
         submit(serving, Request::new(term, commands, Grouping::Pipelined), &deadline, false).await?;

@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver;
 use crate::leadership::linearize;
 use crate::member::{Member, Serving};
 use crate::peer_calls::PeerCall;
-use crate::time::{Deadline, now_ms};
+use crate::time::Deadline;
 
 /// How long the majority may take to answer: less than the time limit of a probe.
 const LIMIT: Duration = Duration::from_secs(3);
@@ -57,7 +57,7 @@ pub async fn check_quorum(member: &Member, serving: &Serving) -> Result<(), NotI
     // Its heartbeats don't tell: a leader that has lost its majority still sends them.
     PeerCall::new(member, leader, LIMIT).map_err(no_majority)?.confirm_leader().await.map_err(no_majority)?;
     let current_at_ms = member.freshness().current_at_ms(serving.engine.databases().published_index());
-    if Duration::from_millis(now_ms().abs_diff(current_at_ms)) > MAX_LAG {
+    if Duration::from_millis(serving.now_ms().abs_diff(current_at_ms)) > MAX_LAG {
         return Err(NotInQuorum::Behind);
     }
     match serving.engine.tenants().databases_catching_up() {

@@ -1,6 +1,6 @@
-//! Deadlines and the current time.
+//! The deadlines of calls.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -48,12 +48,6 @@ impl Deadline {
     pub fn is_over(&self) -> bool {
         self.left().is_zero()
     }
-}
-
-/// This member's clock, milliseconds since 1970.
-pub fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

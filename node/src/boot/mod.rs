@@ -77,7 +77,7 @@ pub(crate) struct Running {
 pub(crate) async fn bring_up(
     rotator: &Arc<Rotator>,
     config: &Config,
-    data_dir: &DataDir,
+    options: StorageOptions,
     identity: &IdentityFile,
     known: bool,
     keyring: Keyring,
@@ -85,8 +85,6 @@ pub(crate) async fn bring_up(
 ) -> Result<Running, BootError> {
     let keys = &rotator.keys;
     let ids = keys.member.identity();
-    let memory = rotator.member.requests().memory().clone();
-    let options = StorageOptions { memory, ..storage_options(config, data_dir) };
     let keyring = match ordered {
         Some(ordered) => {
             form::carry_out(rotator, &config.health.policy(), &options, keyring, ordered).await?
@@ -121,7 +119,7 @@ pub(crate) async fn bring_up(
         config.raft.recall_timeout.0,
     );
     peers.ask_majority().await?;
-    Origin::new(data_dir.path()).read()?.compare(&keys.member, &log).await?;
+    Origin::new(&options.data_dir).read()?.compare(&keys.member, &log).await?;
     let starts_set = !started && is_first(config) && peers.ask_to_start_set().await?;
     // Step 13: after the question, because the answers are compared with what was; before Raft, because a vote carries it.
     let incarnation = {

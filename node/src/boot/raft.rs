@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use coffer_keyring::Keyring;
-use coffer_replica::{LogClock, Member, RaftTimes, Serving, elect_early, raft_options, set_up_raft};
+use coffer_replica::{Member, RaftTimes, Serving, elect_early, raft_options, set_up_raft};
 use coffer_storage::raft::Raft;
 use coffer_storage::{Engine, LogStore};
 
@@ -50,7 +50,7 @@ pub(crate) fn run(
     raft.run();
     tokio::spawn(elect_early(member.clone(), raft.clone()));
     member.serve(
-        Serving::new(member.clone(), raft.clone(), engine, log, keyring, LogClock::default())
+        Serving::new(member.clone(), raft.clone(), engine, log, keyring)
             .with_read_lease(section.read_lease()),
     );
 }

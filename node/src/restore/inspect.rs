@@ -13,7 +13,6 @@ use coffer_archive::{ArchiveError, Catalog, Cmks, hidden_text, time_text};
 use coffer_backup::{BackupError, Extract, Extracted};
 use coffer_keyring::ClusterId;
 use coffer_keys::cmk::{EncryptionSection, Provider};
-use coffer_replica::now_ms;
 
 use super::source::{Source, cmks, warn};
 use super::{RestoreError, keys};
@@ -161,7 +160,8 @@ fn expire(
     out: &mut impl Write,
 ) -> Result<(), RestoreError> {
     let window_ms = i64::try_from(window.as_millis()).unwrap_or(i64::MAX);
-    let rules = Rules { now_ms: now_ms(), window_ms, locked, ..Rules::default() };
+    let rules =
+        Rules { now_ms: coffer_storage::Clock::system().now_ms(), window_ms, locked, ..Rules::default() };
     let deleted = expiry::plan(catalog, &rules)
         .iter()
         .map(|expired| expired.delete(rules.now_ms))

@@ -7,7 +7,7 @@ use coffer_archive::{Catalog, ListedChain};
 use coffer_keys::cmk::EncryptionSection;
 use coffer_keys::inventory::describe_all;
 use coffer_proto::inventory::{self, KeyInventory, KeyUse};
-use coffer_replica::now_ms;
+use coffer_storage::Clock;
 use tokio::runtime::Handle;
 
 use super::RestoreError;
@@ -21,7 +21,8 @@ pub(super) fn print(
 ) -> Result<(), RestoreError> {
     // By key, and by whether only an older head is under it: the chains, and the end of their last backup.
     let mut opened = BTreeMap::<(String, bool), (u64, i64)>::new();
-    let mut list = KeyInventory { updated_ms: now_ms(), ..KeyInventory::default() };
+    let clock = Clock::system();
+    let mut list = KeyInventory { updated_ms: clock.now_ms(), ..KeyInventory::default() };
     for chain in &catalog.chains {
         let until_ms = chain.backups.iter().map(|backup| backup.kept_until_ms).max().unwrap_or(0);
         for (arn, is_rewrapped) in keys_of(chain) {
@@ -35,7 +36,7 @@ pub(super) fn print(
         let backups = KeyUse::backups(url, false, chains, until_ms);
         list.uses_mut(&arn).push(if is_rewrapped { backups.rewrapped() } else { backups });
     }
-    Handle::current().block_on(describe_all(&*access(encryption)?, &mut list));
+    Handle::current().block_on(describe_all(&*access(encryption)?, &mut list, &clock));
     inventory::lines(&list).iter().try_for_each(|line| writeln!(out, "{line}"))?;
     if !catalog.archived.is_empty() || !catalog.problems.is_empty() {
         writeln!(out, "The keys of chains that can't be read may be missing.")?;

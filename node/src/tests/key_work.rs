@@ -19,7 +19,6 @@ use coffer_proto::v1::{
     SetEncryptionRequest, SetPolicy, StatusRequest, TransferLeaderRequest,
 };
 use coffer_proto::wire::reason as reasons;
-use coffer_replica::now_ms;
 use coffer_replica::system_records::{Expect, put};
 use coffer_storage::SystemKind;
 use prost::Message;
@@ -29,7 +28,7 @@ use super::{ReplicaSet, TIMEOUT, TestMember, insert, reason, until};
 
 /// Three members that work on their keys, and have settings.
 async fn start() -> ReplicaSet {
-    with_settings(ReplicaSet::start_working().await).await
+    with_settings(ReplicaSet::start_with_multi_region_key().await).await
 }
 
 async fn with_settings(set: ReplicaSet) -> ReplicaSet {
@@ -153,7 +152,7 @@ async fn a_member_that_was_away_follows_when_it_is_back_and_a_new_leader_goes_on
     let mut set = start().await;
     let away = set.follower().await.id;
     all_kept(&set).await;
-    let address = set.stop_process(away).await;
+    set.kill(away);
     let leader = set.leader().await;
     leader.key_admin().rotate_master_key(RotateMasterKeyRequest::default()).await.unwrap();
     // A member is still busy for a moment after it has stored its new master key.
@@ -171,7 +170,7 @@ async fn a_member_that_was_away_follows_when_it_is_back_and_a_new_leader_goes_on
     until("another member leads", || async { set.leader().await.id != old }).await;
     let work = key_work(&set).await;
     assert_eq!(work.tasks[0].pending, [away], "the new leader knows as much");
-    set.restart_process(away, &address).await;
+    set.start_member(away).await;
     all_done(&set, "master").await;
     assert_eq!(master_version(set.member(away)), 2);
     set.stop().await;
@@ -201,7 +200,7 @@ async fn an_old_customer_key_is_named_until_the_last_member_is_off_it() {
     let new = set.kms_admin().create(&Region::parse("eu-west-1").unwrap(), false).unwrap();
     let away = set.follower().await.id;
     all_kept(&set).await;
-    let address = set.stop_process(away).await;
+    set.kill(away);
     let leader = set.leader().await;
     // The Region of the old key is not needed: the master keys are in memory.
     set.kms_admin().outage(old.region()).unwrap();
@@ -222,7 +221,7 @@ async fn an_old_customer_key_is_named_until_the_last_member_is_off_it() {
     })
     .await;
     set.kms_admin().restore(old.region()).unwrap();
-    set.restart_process(away, &address).await;
+    set.start_member(away).await;
     until("nobody depends on the old key", || async { task(&set, "cmk").await.is_none() }).await;
     assert!(key_work(&set).await.notices.is_empty());
     for member in &set.members {
@@ -231,8 +230,8 @@ async fn an_old_customer_key_is_named_until_the_last_member_is_off_it() {
     // What is on disk opens with the new key alone.
     set.kms_admin().disable(&old).unwrap();
     set.cmk = new;
-    let address = set.stop_process(away).await;
-    set.restart_process(away, &address).await;
+    set.kill(away);
+    set.start_member(away).await;
     set.stop().await;
 }
 
@@ -373,7 +372,7 @@ async fn order_ahead_of_settings(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_order_that_overtakes_its_settings_is_done_when_they_arrive() {
-    let set = with_settings(ReplicaSet::start_keyed().await).await;
+    let set = with_settings(ReplicaSet::start_with_replicated_key().await).await;
     let member = set.follower().await;
     let result = order_ahead_of_settings(&set, member, || ()).await;
     assert_eq!((result.refusal.as_str(), master_version(member)), ("", 2));
@@ -382,7 +381,7 @@ async fn an_order_that_overtakes_its_settings_is_done_when_they_arrive() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_between() {
-    let set = with_settings(ReplicaSet::start_keyed().await).await;
+    let set = with_settings(ReplicaSet::start_with_replicated_key().await).await;
     let member = set.follower().await;
     let deny = || member.keys.access.remember_denials(&set.cmk, &[set.cmk.region().clone()].into());
     let result = order_ahead_of_settings(&set, member, deny).await;

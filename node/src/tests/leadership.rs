@@ -101,7 +101,7 @@ async fn a_leader_without_a_majority_confirms_nothing() {
     let mut documents = leader.documents();
     documents.insert(insert("rows", [doc! { "_id": 1 }])).await.unwrap();
     for member in set.members.iter().filter(|member| member.id != leader.id) {
-        member.cut_off().await;
+        member.kill();
     }
     let unknown = documents.insert(insert("rows", [doc! { "_id": 2 }])).await.unwrap_err();
     // The lease may have ended before the write, and then nothing was done.

@@ -14,7 +14,7 @@ use super::{ReplicaSet, insert, reason, until};
 async fn a_member_is_added_promoted_and_removed() {
     let mut set = ReplicaSet::start().await;
     set.leader().await.documents().insert(insert("rows", [doc! { "_id": 1 }])).await.unwrap();
-    let address = set.add_process(4).await.address.clone();
+    let address = set.start_member(4).await.address.clone();
     let leader = set.leader().await;
     let mut admin = leader.admin();
 
@@ -97,7 +97,7 @@ async fn a_removal_that_leaves_no_majority_is_refused() {
         metrics.heartbeat.is_some_and(|heard| heard[&others[0]].is_some())
     })
     .await;
-    set.member(others[0]).cut_off().await;
+    set.member(others[0]).kill();
     let refused = leader.admin().remove_member(RemoveMemberRequest { id: others[1] }).await.unwrap_err();
     assert!(refused.message().contains("no majority"), "{refused}");
     set.stop().await;

@@ -1,5 +1,5 @@
-//! Replica sets within one process: members with real storage in temporary directories, sealed under keys of a local KMS,
-//! that speak gRPC over loopback.
+//! Replica sets within one process. Each member is the whole member of `cofferd`, with encrypted storage in a temporary directory, a key
+//! in a local KMS, and gRPC over loopback.
 
 mod access;
 mod alerts;
@@ -9,6 +9,7 @@ mod cursors;
 mod flow;
 mod key_work;
 mod leadership;
+mod member;
 mod membership;
 mod mongo;
 mod overload;
@@ -21,6 +22,7 @@ mod settings;
 mod slow_followers;
 mod snapshots;
 mod stopping;
+mod tenants;
 mod watch;
 mod write_stages;
 mod writes;
@@ -36,17 +38,21 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic_types::StatusExt;
 
-pub use replica_set::{ReplicaSet, TestMember, backups_of, context, limits};
+pub use member::TestMember;
+pub use replica_set::{ReplicaSet, limits};
 
 /// The longest that anything here may take on a machine that does something else too.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The pause between two checks of a condition.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Waits until `condition` holds.
 async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition().await {
         assert!(Instant::now() < deadline, "waited in vain: {what}");
-        sleep(Duration::from_millis(10)).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

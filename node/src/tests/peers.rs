@@ -1,11 +1,6 @@
 //! What a member takes from its peers, and what it does not.
 
-use coffer_access::AccessSettings;
-use coffer_front::server;
 use coffer_keyring::{ClusterId, MemberId};
-use coffer_keys::Keys;
-use coffer_keys::cmk::KeyAccess;
-use coffer_keys::rotation::Rotator;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::internal::v1::recall_response::Answer;
@@ -14,7 +9,6 @@ use coffer_replica::{Member, MemberIdentity};
 use coffer_storage::FEATURE;
 use coffer_storage::Features;
 use futures::stream;
-use tokio::net::TcpListener;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 
@@ -116,7 +110,7 @@ async fn a_broken_snapshot_is_refused_and_leaves_the_member_as_it_was() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_remember_each_other_and_answer_before_they_serve() {
-    let set = ReplicaSet::start().await;
+    let mut set = ReplicaSet::start().await;
     let leader = set.leader().await;
     let follower = set.follower().await;
     until("the follower has heard what the leader flushed", || async {
@@ -141,15 +135,9 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     let stranger = ask_peer_record(&stranger, follower.id, &follower.address, limit);
     assert!(matches!(stranger.await.unwrap(), (Answer::NeverSeen(_), FEATURE)));
 
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let sealed = Member::new(identity(&set.cluster, 8), limits());
-    let keys = Keys::new(sealed.clone(), KeyAccess::off());
-    let commands = super::context(keys.clone(), AccessSettings::default());
-    let server =
-        server::spawn(commands.clone(), Rotator::new(keys), super::backups_of(commands), listener.into(), 10)
-            .unwrap();
-    let answer = ask_peer_record(&leader.member, 8, &address, std::time::Duration::from_secs(5)).await;
+    let leader = leader.member.clone();
+    let address = set.start_sealed_member(8).await.address.clone();
+    let answer = ask_peer_record(&leader, 8, &address, std::time::Duration::from_secs(5)).await;
     assert!(matches!(answer.unwrap(), (Answer::StillSealed(_), FEATURE)));
     let vote = pb::VoteRequest {
         vote: Some(pb::RecordVote { term: 1, member_id: 1, committed: false }),
@@ -157,6 +145,5 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     };
     let request = Route::new(&identity(&set.cluster, 1), 8).request(vote);
     assert_eq!(raft_client(&address).vote(request).await.unwrap_err().code(), Code::Unavailable);
-    server.abort();
     set.stop().await;
 }

@@ -18,7 +18,7 @@ async fn quiet(set: &ReplicaSet) -> [&TestMember; 3] {
     set.applied_everywhere(leader.last_index()).await;
     leader.raft().runtime_config().heartbeat(false);
     let absent = set.members.iter().find(|member| ![leader.id, follower.id].contains(&member.id)).unwrap();
-    absent.cut_off().await;
+    absent.kill();
     [leader, follower, absent]
 }
 
@@ -38,7 +38,7 @@ async fn a_read_needs_one_followers_stored_vote_and_no_heartbeat() {
     let [leader, follower, _] = quiet(&set).await;
     follower.raft().shutdown().await.unwrap();
     until("a read", || async { count(leader).await.is_ok_and(|count| count == 1) }).await;
-    follower.cut_off().await;
+    follower.kill();
     assert_eq!(count(leader).await.unwrap_err().code(), Code::Unavailable);
     set.stop().await;
 }

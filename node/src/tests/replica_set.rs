@@ -1,75 +1,49 @@
-//! The replica set itself.
+//! A replica set of whole members in the test's process.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use coffer_access::{Access, AccessSettings};
-use coffer_backup::{BackupLimits, Backups};
-use coffer_commands::{Context, SetNames, maintenance};
-use coffer_front::server;
-use coffer_keyring::kms::local::{LocalKms, LocalKmsAdmin};
+use coffer_access::AccessSettings;
+use coffer_client::{Client, ClientOptions};
+use coffer_disk::machine_disk;
+use coffer_keyring::ClusterId;
+use coffer_keyring::kms::local::LocalKmsAdmin;
 use coffer_keyring::kms::{KeyName, Region};
-use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore};
-use coffer_keys::cmk::{EncryptionSection, KeyAccess, Provider};
-use coffer_keys::rotation::Rotator;
-use coffer_keys::{Keys, rotation, settings};
-use coffer_proto::v1::admin_client::AdminClient;
-use coffer_proto::v1::documents_client::DocumentsClient;
-use coffer_proto::v1::key_admin_client::KeyAdminClient;
-use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
-use coffer_replica::{Limits, LogClock, Member, MemberIdentity, MemberState, Serving, now_ms, set_up_raft};
-use coffer_storage::Features;
-use coffer_storage::raft::Raft;
-use coffer_storage::{Checkpointer, CheckpointerHandle, Engine, LogStore, StorageOptions};
+use coffer_keys::cmk::Provider;
+use coffer_replica::{Limits, MemberState, PausePoint, PausePoints, Span};
+use coffer_storage::{Clock, Features};
 use coffer_testkit::SimDisk;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{BasicNode, Config, SnapshotPolicy};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
-use tonic::transport::Channel;
 
-use super::until;
-use crate::config;
+use super::member::{SharedProcess, TestMember, ThreadSetup};
+use super::{TIMEOUT, until};
+use crate::config::{AutoSize, Config, LimitsSection, MemberAddress, Size};
+use crate::lifecycle::Host;
 
-/// How often leaders look for documents that have expired.
-const EXPIRY_INTERVAL: Duration = Duration::from_millis(200);
-
-/// A member that serves.
-pub struct TestMember {
-    pub id: u64,
-    pub address: String,
-    pub member: Arc<Member>,
-    pub keys: Arc<Keys>,
-    pub commands: Context,
-    pub rotator: Arc<Rotator>,
-    pub backups: Arc<Backups>,
-    checkpointer: CheckpointerHandle,
-    server: JoinHandle<Result<(), tonic::transport::Error>>,
-}
-
-/// A replica set.
+/// A replica set, and what its members are started with.
 pub struct ReplicaSet {
     pub cluster: ClusterId,
+    /// Declared before `folder`, so that the members are killed before their files are deleted.
     pub members: Vec<TestMember>,
     folder: TempDir,
-    /// The customer's key that members are started with.
+    /// The customer key that members are started with.
     pub cmk: KeyName,
-    limits: Limits,
-    max_log_bytes: u64,
-    /// What the wall clocks of all members show, milliseconds since 1970.
-    wall_ms: Arc<AtomicI64>,
-    /// Whether its members follow settings of the customer's key.
-    pub keyed: bool,
-    /// Whether its leader has the members work on their keys.
-    works: bool,
+    /// The configuration of each member that starts from now on, apart from the member's id, address and directory.
+    pub config: Config,
+    /// The address of each member that was ever started.
+    addresses: BTreeMap<u64, String>,
+    /// How far each member's wall clock is ahead of the system's, in milliseconds.
+    clock_offsets: BTreeMap<u64, Arc<AtomicI64>>,
     /// The disks of members that do not write to the real one.
     pub disks: BTreeMap<u64, SimDisk>,
     /// The settings of members with TLS or logins.
     pub access: BTreeMap<u64, AccessSettings>,
+    pub pause_points: PausePoints,
+    pub thread_setup: ThreadSetup,
 }
 
 /// Limits that no test reaches that is not about them.
@@ -95,19 +69,17 @@ impl ReplicaSet {
         Self::start_with(3, limits(), 1 << 30).await
     }
 
-    /// Three members that follow settings of the customer's key: a multi-Region one with a replica in eu-west-1.
-    pub async fn start_keyed() -> Self {
+    /// Three members whose customer key is a multi-Region key.
+    pub async fn start_with_multi_region_key() -> Self {
         let mut set = Self::new(limits(), 1 << 30, true);
-        set.kms_admin().replicate(&set.cmk, &Region::parse("eu-west-1").unwrap()).unwrap();
-        set.keyed = true;
         set.elect(3).await;
         set
     }
 
-    /// As [`ReplicaSet::start_keyed`], of members that work on their keys as their leader orders.
-    pub async fn start_working() -> Self {
+    /// Three members whose customer key is a multi-Region key with a replica in eu-west-1.
+    pub async fn start_with_replicated_key() -> Self {
         let mut set = Self::new(limits(), 1 << 30, true);
-        (set.keyed, set.works) = (true, true);
+        set.kms_admin().replicate(&set.cmk, &Region::parse("eu-west-1").unwrap()).unwrap();
         set.elect(3).await;
         set
     }
@@ -130,55 +102,77 @@ impl ReplicaSet {
     /// A set without members.
     pub fn new(limits: Limits, max_log_bytes: u64, multi_region: bool) -> Self {
         let folder = TempDir::new().unwrap();
-        let cmk = LocalKmsAdmin::new(&folder.path().join("kms")).create(&region(), multi_region).unwrap();
+        let kms_dir = folder.path().join("kms");
+        let region = Region::parse("eu-central-1").unwrap();
+        let cmk = LocalKmsAdmin::new(&kms_dir).create(&region, multi_region).unwrap();
         let cluster = ClusterId::generate();
-        let wall_ms = Arc::new(AtomicI64::new(now_ms()));
-        let members = Vec::new();
-        let disks = BTreeMap::new();
-        let keyed = false;
-        let works = false;
+
+        let mut config = Config { limits: limits_section(limits), ..Config::default() };
+        config.cluster.id = cluster.to_string();
+        config.encryption.provider = Provider::Local;
+        config.encryption.cmk_arn = cmk.to_string();
+        config.encryption.local_dir = kms_dir;
+        config.storage.max_log_size = Size(max_log_bytes);
+        config.storage.block_cache = AutoSize::Fixed(Size::mib(64));
+        config.storage.write_buffers = AutoSize::Fixed(Size::mib(64));
+        config.limits.memory =
+            AutoSize::Fixed(Size(config.memory().other_parts + limits.request_memory as u64));
+        // No test may depend on the free space of the machine's disk.
+        config.storage.reserve = AutoSize::Fixed(Size(0));
+        config.storage.expiry_interval = Span::millis(200);
+        config.backup.ship_interval = Span::millis(200);
+        // These times keep a leader in office on a busy machine.
+        config.raft.heartbeat_interval = Span::millis(100);
+        config.raft.election_timeout = Span::millis(2400);
         Self {
             cluster,
-            members,
+            members: Vec::new(),
             folder,
             cmk,
-            limits,
-            max_log_bytes,
-            wall_ms,
-            keyed,
-            works,
-            disks,
+            config,
+            addresses: BTreeMap::new(),
+            clock_offsets: BTreeMap::new(),
+            disks: BTreeMap::new(),
             access: BTreeMap::new(),
+            pause_points: PausePoints::default(),
+            thread_setup: Arc::new(|| {}),
         }
     }
 
+    /// Starts the members 1 to `count`, and waits until they have founded the replica set and have a leader.
     pub async fn elect(&mut self, count: u64) {
+        self.config.cluster.members =
+            (1..=count).map(|id| MemberAddress { id, address: self.address_of(id) }).collect();
         for id in 1..=count {
-            self.add_process(id).await;
+            self.launch(id).await;
         }
-        let members: BTreeMap<u64, BasicNode> =
-            self.members.iter().map(|member| (member.id, BasicNode::new(&member.address))).collect();
-        self.members[0].raft().initialize(members).await.unwrap();
-        // The leader adds this entry by itself, and tests that count entries must not take it for theirs.
-        until("the feature version is recorded", || async {
+        for member in &self.members {
+            member.until_serving().await;
+        }
+        // The leader adds these entries by itself, and tests that count entries must not take them for their own.
+        until("the first records of the replica set", || async {
             self.leads().is_some_and(|leader| {
                 let engine = leader.serving().engine.clone();
                 let published = leader.raft().metrics().borrow_watched().last_applied;
+                let reports = engine.system().records(coffer_storage::SystemKind::MemberKeys).unwrap();
                 engine.system().recorded_features() == Some(Features::OWN)
+                    && reports.len() == self.members.len()
                     && published == engine.databases().applied()
             })
         })
         .await;
     }
 
-    /// Somebody sets the wall clocks of all members forward, or back.
-    pub fn set_clocks(&self, by: i64) {
-        self.wall_ms.fetch_add(by, Ordering::Relaxed);
+    /// Sets the wall clocks of all members forward by `ms`, or back if `ms` is negative.
+    pub fn set_clocks(&self, ms: i64) {
+        for offset in self.clock_offsets.values() {
+            offset.fetch_add(ms, Ordering::Relaxed);
+        }
     }
 
     /// The administrator of the customer's keys.
     pub fn kms_admin(&self) -> LocalKmsAdmin {
-        LocalKmsAdmin::new(&self.folder.path().join("kms"))
+        LocalKmsAdmin::new(&self.config.encryption.local_dir)
     }
 
     /// The customer's key.
@@ -186,81 +180,73 @@ impl ReplicaSet {
         &self.cmk
     }
 
-    /// The configuration of encryption on each member.
-    fn encryption(&self) -> EncryptionSection {
-        EncryptionSection {
-            provider: Provider::Local,
-            cmk_arn: self.cmk.to_string(),
-            local_dir: self.folder.path().join("kms"),
-            ..EncryptionSection::default()
-        }
-    }
-
-    /// Starts a member that belongs to no replica set yet.
-    pub async fn add_process(&mut self, id: u64) -> &TestMember {
-        let path = self.keystore(id);
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        let params = KeystoreParams {
-            cluster: self.cluster.clone(),
-            member: MemberId(id),
-            cmk: self.cmk.clone(),
-            region: region(),
-        };
-        let keyring = Keyring::create(&path, params, &self.kms()).await.unwrap();
-        let address = coffer_testkit::ports::reserve_address().unwrap();
-        self.start_process(id, &address.to_string(), keyring).await
-    }
-
-    /// Stops a member; answers what it needs to be started again.
-    pub async fn stop_process(&mut self, id: u64) -> String {
-        let position = self.members.iter().position(|member| member.id == id).unwrap();
-        let member = self.members.remove(position);
-        let address = member.address.clone();
-        member.stop().await;
-        address
-    }
-
-    /// Starts a member again that was stopped, at the same address.
-    pub async fn restart_process(&mut self, id: u64, address: &str) -> &TestMember {
-        let sealed = SealedKeystore::open(&self.keystore(id), &self.cluster, MemberId(id)).unwrap().unwrap();
-        sealed.confirm(std::slice::from_ref(&self.cmk)).unwrap();
-        let keyring = sealed.unseal(&self.kms(), self.cmk.region()).await.unwrap();
-        self.start_process(id, address, keyring).await
-    }
-
-    async fn start_process(&mut self, id: u64, address: &str, keyring: Keyring) -> &TestMember {
-        let mut options = StorageOptions::new(self.folder.path().join(id.to_string()));
-        options.max_log_bytes = self.max_log_bytes;
-        if let Some(disk) = self.disks.get(&id) {
-            options.disk = Arc::new(disk.clone());
-        }
-        let cluster = self.cluster.clone();
-        let encryption = self.keyed.then(|| self.encryption());
-        let member = TestMember::start(
-            id,
-            address,
-            cluster,
-            options,
-            keyring,
-            self.limits,
-            encryption,
-            self.access.get(&id).cloned().unwrap_or_default(),
-            self.wall_ms.clone(),
-        )
-        .await;
-        if self.works {
-            member.coordinate();
-        }
-        self.members.push(member);
-        self.members.last().unwrap()
-    }
-
-    fn kms(&self) -> LocalKms {
-        LocalKms::open(&self.folder.path().join("kms")).unwrap()
+    /// The directory that has the members' data directories and the local KMS.
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
     }
 
     pub fn keystore(&self, id: u64) -> PathBuf {
-        self.folder.path().join(id.to_string()).join("keyring").join("keystore.json")
+        self.folder().join(id.to_string()).join("keyring").join("keystore.json")
+    }
+
+    /// A driver that finds the leader, and retries across elections.
+    pub fn client(&self) -> Client {
+        Client::connect(ClientOptions { deadline: TIMEOUT, ..ClientOptions::new(self.addresses.values()) })
+            .unwrap()
+    }
+
+    /// Starts a member on an empty directory, or on the directory that the member had before, and waits until the member serves.
+    pub async fn start_member(&mut self, id: u64) -> &TestMember {
+        let member = self.launch(id).await;
+        member.until_serving().await;
+        member
+    }
+
+    /// Starts a new member while the customer key is disabled, and waits until the member is sealed.
+    pub async fn start_sealed_member(&mut self, id: u64) -> &TestMember {
+        self.kms_admin().disable(&self.cmk).unwrap();
+        let member = self.launch(id).await;
+        until("a sealed member", || async { member.member.state() == MemberState::Sealed }).await;
+        member
+    }
+
+    /// Starts a member without waiting for its boot, which needs answers from a majority.
+    pub async fn launch(&mut self, id: u64) -> &TestMember {
+        let mut config = self.config.clone();
+        config.cluster.member_id = id;
+        config.listen.address = self.address_of(id);
+        config.storage.data_dir = self.folder().join(id.to_string());
+        let offset = self.clock_offsets.entry(id).or_default().clone();
+        let system = Clock::system();
+        let host = Host {
+            clock: Clock::new(move || system.now_ms() + offset.load(Ordering::Relaxed)),
+            disk: self.disks.get(&id).map_or_else(machine_disk, |disk| Arc::new(disk.clone())),
+            access: self.access.get(&id).cloned().unwrap_or_default(),
+            pause_points: self.pause_points.clone(),
+            process: Box::new(SharedProcess),
+        };
+        self.members.push(TestMember::start(config, host, self.thread_setup.clone()).await);
+        self.members.last().unwrap()
+    }
+
+    fn address_of(&mut self, id: u64) -> String {
+        let reserve = || coffer_testkit::ports::reserve_address().unwrap().to_string();
+        self.addresses.entry(id).or_insert_with(reserve).clone()
+    }
+
+    /// Kills a member, and takes it off `members`.
+    pub fn kill(&mut self, id: u64) {
+        self.member(id).kill();
+        self.members.retain(|member| member.id != id);
+    }
+
+    /// Waits until a member has stopped at a pause point, and returns that member and the point. Returns `None` if `is_over` holds first.
+    pub async fn until_paused(&self, is_over: impl AsyncFn() -> bool) -> Option<(u64, PausePoint)> {
+        until("a pause or the end of the work", || async {
+            self.pause_points.paused().is_some() || is_over().await
+        })
+        .await;
+        self.pause_points.paused()
     }
 
     /// The member that leads, by its own word, and has applied the first entry of its term.
@@ -271,7 +257,8 @@ impl ReplicaSet {
 
     fn leads(&self) -> Option<&TestMember> {
         self.members.iter().find(|member| {
-            let metrics = member.raft().metrics().borrow_watched().clone();
+            let Ok(serving) = member.member.serving() else { return false };
+            let metrics = serving.raft.metrics().borrow_watched().clone();
             metrics.state.is_leader()
                 && metrics.current_leader == Some(member.id)
                 && metrics.last_quorum_acked.is_some()
@@ -298,175 +285,35 @@ impl ReplicaSet {
     pub async fn applied_everywhere(&self, index: u64) {
         for member in &self.members {
             let mut applied = member.serving().engine.databases().applied_index();
-            tokio::time::timeout(crate::tests::TIMEOUT, applied.wait_for(|applied| *applied >= index))
+            tokio::time::timeout(TIMEOUT, applied.wait_for(|applied| *applied >= index))
                 .await
                 .unwrap_or_else(|_| panic!("member {} has not applied {index}", member.id))
                 .unwrap();
         }
     }
 
-    /// Stops all members.
+    /// Kills all members, and fails the test if a member had ended by itself.
     pub async fn stop(self) {
-        for member in self.members {
-            member.stop().await;
+        for member in &self.members {
+            assert_eq!(member.kill(), None, "member {}: {}", member.id, member.member.condition().reason);
         }
     }
 }
 
-impl TestMember {
-    #[allow(clippy::too_many_arguments)] // one place calls it
-    async fn start(
-        id: u64,
-        address: &str,
-        cluster: ClusterId,
-        options: StorageOptions,
-        keyring: Keyring,
-        limits: Limits,
-        encryption: Option<EncryptionSection>,
-        access: AccessSettings,
-        wall_ms: Arc<AtomicI64>,
-    ) -> Self {
-        let listener = TcpListener::bind(address).await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let identity =
-            MemberIdentity { cluster_id: cluster, member_id: MemberId(id), address: address.clone() };
-        let key = match &encryption {
-            Some(encryption) => KeyAccess::new(encryption, MemberId(id)).unwrap(),
-            None => KeyAccess::off(),
-        };
-        let member = Member::new(identity, limits);
-        let keys = Keys::new(member.clone(), key);
-        let rotator = Rotator::new(keys.clone());
-        let commands = context(keys.clone(), access);
-        let log = LogStore::open(&options, &keyring).unwrap();
-        member.set_log(log.clone());
-        member.set_incarnation(keyring.next_incarnation().unwrap().0);
-        member.trust().start(&keyring, &log).unwrap();
-        tokio::spawn(coffer_access::verify_peers(commands.access.clone()));
-        let engine = Engine::recover(&options, &keyring, &log).unwrap();
-        let raft = set_up_raft(member.clone(), config(), log.clone(), engine.clone()).await.unwrap();
-        let backups = backups_of(commands.clone());
-        let server =
-            server::spawn(commands.clone(), rotator.clone(), backups.clone(), listener.into(), 1000).unwrap();
-        raft.run();
-        let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
-        let log_clock = LogClock::with_wall(move || wall_ms.load(Ordering::Relaxed));
-        member.serve(Serving::new(member.clone(), raft, engine, log, keyring, log_clock));
-        if let Some(encryption) = encryption {
-            let seed = config::Config { encryption, ..config::Config::default() }.key_settings();
-            tokio::spawn(settings::follow(keys.clone(), seed));
-        }
-        // It ends with the member, as in the daemon.
-        let work = commands.clone();
-        tokio::spawn(async move {
-            let stop = work.member.draining().clone();
-            let Ok(serving) = work.serving() else { return };
-            tokio::select! {
-                () = stop.cancelled() => {}
-                never = coffer_replica::each_term(&serving.raft, |term| maintenance::work(&work, &serving, term, EXPIRY_INTERVAL)) => match never {},
-            }
-        });
-        Self { id, address, member, keys, commands, rotator, backups, checkpointer, server }
+/// The options that give a member these limits, apart from the memory.
+fn limits_section(limits: Limits) -> LimitsSection {
+    LimitsSection {
+        memory: AutoSize::Auto,
+        max_concurrent_writes: limits.max_concurrent_writes,
+        max_queued_writes: limits.max_queued_writes,
+        max_concurrent_reads: limits.max_concurrent_reads,
+        max_queued_reads: limits.max_queued_reads,
+        max_open_cursors: limits.max_open_cursors,
+        max_client_cursors: limits.max_client_cursors,
+        cursor_timeout: Span(limits.cursor_timeout),
+        default_deadline: Span(limits.default_deadline),
+        max_deadline: Span(limits.max_deadline),
+        transaction_lifetime: Span(limits.transaction_lifetime),
+        max_open_transactions: limits.max_open_transactions,
     }
-
-    fn coordinate(&self) {
-        let rotator = self.rotator.clone();
-        let work = tokio::spawn(async move {
-            let Ok(serving) = rotator.member.serving() else { return };
-            let lead = coffer_replica::each_term(&serving.raft, |_| rotation::coordinate(&rotator, &serving));
-            tokio::join!(lead, rotation::complete_rotations(&rotator));
-        });
-        // It ends with the member, as in the daemon.
-        let stop = self.member.draining().clone();
-        tokio::spawn(async move {
-            stop.cancelled().await;
-            work.abort();
-        });
-    }
-
-    pub fn serving(&self) -> Arc<Serving> {
-        self.member.serving().unwrap()
-    }
-
-    pub fn raft(&self) -> Raft {
-        self.serving().raft.clone()
-    }
-
-    /// The last index of its log.
-    pub fn last_index(&self) -> u64 {
-        self.raft().metrics().borrow_watched().last_log_index.unwrap_or(0)
-    }
-
-    /// The term that it is in.
-    pub fn term(&self) -> u64 {
-        self.raft().metrics().borrow_watched().current_term
-    }
-
-    pub fn documents(&self) -> DocumentsClient<Channel> {
-        DocumentsClient::new(self.channel())
-            .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
-    }
-
-    pub fn admin(&self) -> AdminClient<Channel> {
-        AdminClient::new(self.channel())
-    }
-
-    pub fn key_admin(&self) -> KeyAdminClient<Channel> {
-        KeyAdminClient::new(self.channel())
-    }
-
-    pub fn channel(&self) -> Channel {
-        Channel::from_shared(format!("http://{}", self.address)).unwrap().connect_lazy()
-    }
-
-    /// This member is unreachable.
-    pub async fn cut_off(&self) {
-        self.server.abort();
-        self.member.drain();
-    }
-
-    async fn stop(self) {
-        let serving = self.serving();
-        self.member.enter(MemberState::Stopping, "the test is over");
-        self.member.drain();
-        serving.raft.shutdown().await.unwrap();
-        self.checkpointer.stop().await;
-        serving.engine.databases().close();
-        serving.log.close().unwrap();
-        // Its port is free when it has ended.
-        self.server.abort();
-        drop(self.server.await);
-    }
-}
-
-/// What the commands of a member run in.
-pub fn context(keys: Arc<Keys>, access: AccessSettings) -> Context {
-    let names = SetNames { set: keys.member.identity().cluster_id.to_string(), horizons: Vec::new() };
-    Context::new(Access::new(keys, access), names)
-}
-
-/// Backups that are never set up.
-pub fn backups_of(commands: Context) -> Arc<Backups> {
-    Backups::new(commands, BackupLimits::default(), String::new())
-}
-
-fn region() -> Region {
-    Region::parse("eu-central-1").unwrap()
-}
-
-/// As the daemon has it, with timings for loopback under load.
-fn config() -> Config {
-    Config {
-        heartbeat_interval: 100,
-        election_timeout_min: 700,
-        election_timeout_max: 1400,
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: u64::MAX,
-        enable_pre_vote: Some(true),
-        enable_leader_restore: Some(false),
-        ..Config::default()
-    }
-    .validate()
-    .unwrap()
 }

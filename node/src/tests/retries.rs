@@ -11,7 +11,7 @@ use coffer_proto::v1::{
     RunCommandRequest, TransferLeaderRequest, UpdateRequest, UpdateResponse,
 };
 use coffer_proto::wire::reason as reasons;
-use coffer_replica::{Deadline, RetryToken, ServiceError, now_ms};
+use coffer_replica::{Deadline, RetryToken, ServiceError};
 use coffer_storage::Feature;
 use tonic::transport::Channel;
 use tonic::{Code, Status};

@@ -77,7 +77,7 @@ fn version(answer: &KmsChangeResponse) -> u64 {
 
 /// A replica set with the first settings in force.
 async fn start() -> ReplicaSet {
-    let set = ReplicaSet::start_keyed().await;
+    let set = ReplicaSet::start_with_replicated_key().await;
     adopted(&set, 1).await;
     set
 }
@@ -102,12 +102,12 @@ async fn a_change_is_in_force_everywhere_and_survives_leaders_and_restarts() {
     adopted(&set, 3).await;
     // What a member starts with next time is what it had, before it hears of its peers.
     let restarted = set.follower().await.id;
-    let address = set.stop_process(restarted).await;
+    set.kill(restarted);
     let path = set.keystore(restarted);
     let sealed = SealedKeystore::open(&path, &set.cluster, MemberId(restarted)).unwrap().unwrap();
     let cached = KeySettings::decode(sealed.settings().unwrap()).unwrap();
     assert_eq!((cached.version(), cached.home().as_str()), (3, "eu-west-1"));
-    set.restart_process(restarted, &address).await;
+    set.start_member(restarted).await;
     adopted(&set, 3).await;
     let shown = set.member(restarted).key_admin().kms_show(KmsShowRequest {}).await.unwrap().into_inner();
     let settings = shown.settings.unwrap();
@@ -241,7 +241,7 @@ async fn settings_that_another_replaced_during_the_tries_are_not_replaced_again(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_tries_settings_too() {
     let mut set = start().await;
-    let address = set.add_process(4).await.address.clone();
+    let address = set.start_member(4).await.address.clone();
     set.leader().await.admin().add_member(AddMemberRequest { id: 4, address }).await.unwrap();
     until("a learner that follows", || async { has(set.member(4), 1) }).await;
     let answer = ask(&set, request(set_regions(&["eu-central-1", "eu-west-1"]))).await;
@@ -284,7 +284,7 @@ async fn a_sealed_member_tries_settings() {
 async fn an_absent_member_has_to_be_allowed() {
     let mut set = start().await;
     let absent = set.follower().await.id;
-    let address = set.stop_process(absent).await;
+    set.kill(absent);
     let change = request(set_regions(&["eu-central-1", "eu-west-1"]));
     let answer = ask(&set, change.clone()).await;
     assert!(!answer.accepted);
@@ -297,7 +297,7 @@ async fn an_absent_member_has_to_be_allowed() {
     assert!(answer.accepted, "{answer:?}");
     assert!(answer.members.iter().any(|member| member.absent && member.findings[0].warning), "it is said");
     // It hears of them when it is back.
-    set.restart_process(absent, &address).await;
+    set.start_member(absent).await;
     adopted(&set, 2).await;
     set.stop().await;
 }

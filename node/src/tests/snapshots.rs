@@ -47,7 +47,7 @@ async fn all_agree(set: &ReplicaSet, documents: i32) {
 async fn a_new_member_gets_a_snapshot_where_the_log_is_purged() {
     let mut set = ReplicaSet::start_with(3, limits(), LOG_BYTES).await;
     let documents = write_past_purge(&set, 0, 0).await;
-    let address = set.add_process(4).await.address.clone();
+    let address = set.start_member(4).await.address.clone();
     let mut admin = set.leader().await.admin();
     admin.add_member(AddMemberRequest { id: 4, address }).await.unwrap();
     admin.promote_member(PromoteMemberRequest { id: 4 }).await.unwrap();
@@ -65,22 +65,22 @@ async fn a_member_that_was_away_gets_a_snapshot_over_what_it_has() {
     let away = set.follower().await.id;
     let stood_at = set.member(away).last_index();
     let generation = set.member(away).serving().keyring.generation();
-    let address = set.stop_process(away).await;
+    set.kill(away);
 
     // Dropped and created again while it is down: the data of the old database must be removed.
     let request = DropDatabaseRequest { database: "shop".to_owned(), retry_token: None };
     set.leader().await.documents().drop_database(request).await.unwrap();
     let documents = write_past_purge(&set, 0, stood_at).await;
-    set.restart_process(away, &address).await;
+    set.start_member(away).await;
     all_agree(&set, documents).await;
     let serving = set.member(away).serving();
     assert!(serving.keyring.generation() > generation, "the snapshot is a generation of its own");
     drop(serving);
 
     // It continues: as a follower, and after another restart from the installed snapshot.
-    let address = set.stop_process(away).await;
+    set.kill(away);
     set.leader().await.documents().insert(insert("rows", [doc! { "_id": -2 }])).await.unwrap();
-    set.restart_process(away, &address).await;
+    set.start_member(away).await;
     all_agree(&set, documents + 1).await;
     set.stop().await;
 }

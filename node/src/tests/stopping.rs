@@ -47,7 +47,7 @@ async fn a_leader_that_stops_learns_who_stops_too() {
     let followers: Vec<_> = set.members.iter().filter(|member| member.id != leader.id).collect();
     // One is shutting down without having told the others yet, the other one has exited.
     followers[0].member.begin_stopping();
-    followers[1].cut_off().await;
+    followers[1].kill();
     let serving = leader.serving();
     let peers = serving.log.peer_memory();
     until("the leader knows of both", || async {

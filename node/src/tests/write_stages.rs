@@ -28,11 +28,12 @@ async fn every_stage_of_a_write_is_counted_and_they_take_turns() {
     const WRITES: u32 = 20;
     let recorder = recorder().unwrap();
     let handle = recorder.handle();
-    let set = {
-        // The log fetches its metric handles when it is opened: on this thread.
-        let _counting = metrics::set_default_local_recorder(&recorder);
-        ReplicaSet::start_with(1, limits(), 1 << 30).await
-    };
+    let recorder: &'static _ = Box::leak(Box::new(recorder));
+    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    // The log fetches its metric handles when it is opened, on a thread of the member's runtime.
+    set.thread_setup =
+        std::sync::Arc::new(move || _ = Box::leak(Box::new(metrics::set_default_local_recorder(recorder))));
+    set.elect(1).await;
     let mut documents = set.leader().await.documents();
     // Makes the database, too.
     documents.insert(insert("rows", [doc! { "_id": -1 }])).await.unwrap();

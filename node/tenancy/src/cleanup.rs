@@ -16,7 +16,7 @@ use coffer_proto::internal::v1::{CleanupRecord, TenantRecord};
 use coffer_proto::message;
 use coffer_proto::v1::{MemberCleanup, TenantCleanup};
 use coffer_replica::system_records::{self, Expect};
-use coffer_replica::{ServiceError, Serving, now_ms};
+use coffer_replica::{PausePoint, ServiceError, Serving};
 use coffer_storage::{SHREDDING_ORDER, SystemKind, TenantRecords};
 
 use crate::{next_round, note_failure};
@@ -56,7 +56,7 @@ fn begin_after_conversion(serving: &Serving, tenant: &mut TenantRecord) -> Resul
     if has_completed_conversion(tenant) {
         let last_chain = Some(last_backup_id(serving)?);
         tenant.conversion_secret.iter_mut().for_each(|secret| secret.last_chain = last_chain);
-        store::begin_cleanup(tenant, false);
+        store::begin_cleanup(tenant, false, serving.now_ms());
     }
     Ok(())
 }
@@ -123,10 +123,11 @@ async fn follow_members(keys: &Keys, serving: &Serving, records: &TenantRecords)
             store::RAFT_LIMIT,
         )
         .await?;
+        serving.reach(PausePoint::ShreddingOrdered).await;
     }
     let shredded = Survey::of_members(keys, serving).await.shredded_indexes();
     for tenant in waiting.into_iter().filter(|tenant| start(tenant) != 0) {
-        let now_ms = now_ms();
+        let now_ms = serving.now_ms();
         let note = |tenant: &mut TenantRecord| {
             let log_index = start(tenant);
             progress_mut(tenant)
@@ -204,6 +205,7 @@ pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> Inf
             continue;
         }
         let outcome = former_keys::destroy(backups, serving, due.clone()).await;
+        serving.reach(PausePoint::BackupKeysDestroyed).await;
         for (tenant, _) in &due {
             let tries = tried.entry(name(tenant)).or_insert(Tries { first: now, next: now });
             tries.next = Instant::now() + (tries.first.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE);
@@ -215,7 +217,7 @@ pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> Inf
             let note = |tenant: &mut TenantRecord| {
                 // Otherwise another conversion has begun, whose databases this pass didn't know.
                 if tenant.conversion_secret == seen_secret {
-                    note_backups(tenant, obstacle.clone());
+                    note_backups(tenant, obstacle.clone(), serving.now_ms());
                 }
                 Ok(())
             };
@@ -227,14 +229,14 @@ pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> Inf
     }
 }
 
-fn note_backups(tenant: &mut TenantRecord, obstacle: Option<Obstacle>) {
+fn note_backups(tenant: &mut TenantRecord, obstacle: Option<Obstacle>, now_ms: i64) {
     if obstacle.is_none() && tenant.conversion_secret.is_some() {
         // While a conversion runs, its secret must stay, and the cleanup after it starts over.
         if tenant.conversion_secret.take_if(|secret| secret.last_chain.is_some()).is_some() {
-            store::begin_cleanup(tenant, false);
+            store::begin_cleanup(tenant, false, now_ms);
         }
     } else if let Some(progress) = progress_mut(tenant) {
-        progress.backups_ms = if obstacle.is_none() { now_ms() } else { 0 };
+        progress.backups_ms = if obstacle.is_none() { now_ms } else { 0 };
         let Obstacle { problem, locked_until_ms } = obstacle.unwrap_or_default();
         progress.backups_problem = problem;
         progress.locked_until_ms = locked_until_ms;
@@ -264,7 +266,7 @@ mod tests {
         for last_chain in [None, Some(1)] {
             let conversion_secret = Some(ConversionSecret { last_chain, ..ConversionSecret::default() });
             let mut tenant = TenantRecord { conversion_secret, ..TenantRecord::default() };
-            store::begin_cleanup(&mut tenant, false);
+            store::begin_cleanup(&mut tenant, false, 1);
             note_backups(&mut tenant, None);
             assert_eq!(store::progress(&tenant).unwrap().backups_ms, 0);
             assert_eq!(tenant.conversion_secret.is_some(), last_chain.is_none());

@@ -11,7 +11,7 @@ use coffer_keys::tenants::{drop_databases, mark_removed, policy, require_encrypt
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{EraseTenantRequest, TenantErasure};
 use coffer_proto::{MANAGED_KEY, message};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, require};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
 use crate::{next_round, note_failure};
@@ -39,7 +39,7 @@ pub async fn erase(
     require_encryption(serving)?;
     policy::ensure_receipt_key(serving).await?;
     let order = |tenant: &mut TenantRecord| {
-        set_due(tenant, request.wait_seconds, now_ms());
+        set_due(tenant, request.wait_seconds, serving.now_ms());
         Ok(())
     };
     if let (tenant, true) = store::edit(serving, &tenant, order).await? {
@@ -99,7 +99,7 @@ pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
 async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
     let erasure = tenant.erasure.unwrap_or_default();
     if erasure.begun_ms == 0 {
-        if erasure.due_ms <= now_ms()
+        if erasure.due_ms <= serving.now_ms()
             && store::edit(serving, tenant, |tenant| begin(serving, tenant)).await?.1
         {
             store::audit(&backups.keys, &tenant.name, "its erasure has begun");
@@ -108,7 +108,7 @@ async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) ->
         drop_databases(serving, tenant).await?;
         let strip = |tenant: &mut TenantRecord| {
             mark_removed(serving, tenant);
-            strip_keys(tenant);
+            strip_keys(tenant, serving.now_ms());
             Ok(())
         };
         store::edit(serving, tenant, strip).await?;
@@ -120,7 +120,7 @@ async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) ->
     } else if erasure.users_ms == 0 {
         forget_tenant(&backups.commands.access, tenant, &Deadline::after(store::RAFT_LIMIT)).await?;
         let note = |tenant: &mut TenantRecord| {
-            tenant.erasure.iter_mut().for_each(|erasure| erasure.users_ms = now_ms());
+            tenant.erasure.iter_mut().for_each(|erasure| erasure.users_ms = serving.now_ms());
             Ok(())
         };
         store::edit(serving, tenant, note).await?;
@@ -133,16 +133,16 @@ fn begin(serving: &Serving, tenant: &mut TenantRecord) -> Result<(), ServiceErro
     let databases =
         store::databases(serving, tenant).len() + serving.engine.tenants().unconverted(tenant).len();
     if let Some(erasure) =
-        tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && erasure.due_ms <= now_ms())
+        tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && erasure.due_ms <= serving.now_ms())
     {
-        erasure.begun_ms = now_ms();
+        erasure.begun_ms = serving.now_ms();
         erasure.databases = databases as u32;
     }
     Ok(())
 }
 
 /// The names of its customer keys stay, for the receipt.
-fn strip_keys(tenant: &mut TenantRecord) {
+fn strip_keys(tenant: &mut TenantRecord, now_ms: i64) {
     let was_managed = tenant.key == MANAGED_KEY;
     tenant.wrapped_key.clear();
     tenant.older_keys.clear();
@@ -151,7 +151,7 @@ fn strip_keys(tenant: &mut TenantRecord) {
     tenant.login = None;
     tenant.conversion_secret = None;
     tenant.link_replaces_key = false;
-    store::begin_cleanup(tenant, was_managed);
+    store::begin_cleanup(tenant, was_managed, now_ms);
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use coffer_backup::former_keys::oldest_chain_ms;
 use coffer_keys::tenants::{NewTenant, store};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{CreateTenantRequest, Tenant};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::TenantRecords;
 
 use crate::{next_round, note_failure};
@@ -34,7 +34,7 @@ pub async fn create(
     let new = NewTenant::check(&backups.keys, serving, request, deadline).await?;
     let holders = holders(&*store::read(serving)?, new.name(), new.patterns());
     // Otherwise the creation is refused below, and nobody must lose the way back for nothing.
-    if holders.iter().all(|holder| holder.removed_ms != 0 && holder.kept_until_ms <= now_ms()) {
+    if holders.iter().all(|holder| holder.removed_ms != 0 && holder.kept_until_ms <= serving.now_ms()) {
         if let Some(erased) = holders.iter().find(|holder| holder.erasure.is_some()) {
             let why = format!(
                 "the erasure of the tenant {0} keeps this name or pattern refused: free it with `coffer tenant release {0}`",
@@ -80,15 +80,15 @@ async fn release_record(
     tenant: &TenantRecord,
     deadline: &Deadline,
 ) -> Result<(), ServiceError> {
-    check_releasable(tenant)?;
+    check_releasable(tenant, serving.now_ms())?;
     if tenant.released_ms != 0 {
         return Ok(());
     }
     forget_tenant(&backups.commands.access, tenant, deadline).await?;
     let free = |tenant: &mut TenantRecord| {
-        check_releasable(tenant)?;
+        check_releasable(tenant, serving.now_ms())?;
         if tenant.released_ms == 0 {
-            tenant.released_ms = now_ms();
+            tenant.released_ms = serving.now_ms();
             tenant.released_databases = std::mem::take(&mut tenant.databases);
         }
         Ok(())
@@ -99,14 +99,14 @@ async fn release_record(
     Ok(())
 }
 
-fn check_releasable(tenant: &TenantRecord) -> Result<(), Refusal> {
+fn check_releasable(tenant: &TenantRecord, now_ms: i64) -> Result<(), Refusal> {
     let why = match tenant.erasure {
         _ if tenant.released_ms != 0 => return Ok(()),
         Some(erasure) if erasure.users_ms == 0 => {
             "its erasure has not got that far: see `coffer tenant show`"
         }
         _ if tenant.removed_ms == 0 => "remove or erase the tenant first",
-        _ if tenant.kept_until_ms > now_ms() => {
+        _ if tenant.kept_until_ms > now_ms => {
             "it was locked, so drivers may still retry its writes: `coffer tenant show` says until when"
         }
         _ => return Ok(()),
@@ -124,7 +124,7 @@ pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Inf
                     tenant,
                     release_record(backups, serving, tenant, &Deadline::after(store::RAFT_LIMIT)).await,
                 );
-            } else if is_expired(tenant, now_ms()) && !is_in_backups(serving, tenant) {
+            } else if is_expired(tenant, serving.now_ms()) && !is_in_backups(serving, tenant) {
                 note_failure(tenant, store::delete(serving, &tenant.name, *revision).await);
             }
         }

@@ -7,7 +7,7 @@ use coffer_keys::tenants::{policy, store};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{ErasureReceipt, TenantCleanup, TenantErasure};
 use coffer_proto::{MANAGED_KEY, message};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::TenantRecords;
 use coffer_tls::signature::SigningKey;
 use serde_json::{Value, json};
@@ -42,8 +42,10 @@ pub async fn receipt(
         .ok_or_else(|| Refusal::not_now("no erasure of this tenant was ordered, so there is no receipt"))?;
     policy::ensure_receipt_key(serving).await?;
     let key = SigningKey::new(&policy::read(serving)?.0.receipt_seed).ok_or(ServiceError::Internal)?;
-    let statement =
-        format!("{:#}", statement(keys.member.identity().cluster_id.as_str(), &tenant, erasure, now_ms()));
+    let statement = format!(
+        "{:#}",
+        statement(keys.member.identity().cluster_id.as_str(), &tenant, erasure, serving.now_ms())
+    );
     Ok(message!(ErasureReceipt {
         signature: key.sign(statement.as_bytes()).into(),
         public_key: key.public_key(),

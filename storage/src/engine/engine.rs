@@ -44,6 +44,11 @@ pub struct Engine {
 }
 
 impl Engine {
+    /// The member's wall clock, in milliseconds since 1970.
+    pub fn now_ms(&self) -> i64 {
+        self.databases.options().clock.now_ms()
+    }
+
     /// Opens all databases of the live generation and replays the log. Blocks.
     ///
     /// # Errors

@@ -87,7 +87,7 @@ impl LogStore {
             failed: AtomicBool::new(false),
             failure: watch::Sender::new(None),
             peers,
-            clock: WallClock::default(),
+            clock: WallClock::new(options.clock.clone()),
             unused: Mutex::default(),
             removing: Mutex::default(),
             stages: Arc::new(WriteStages::new()),

@@ -3,22 +3,28 @@
 //! Readers of the log and of events search by time, so times must not go back: not when this member's clock is corrected, and
 //! not when it follows a leader whose clock was ahead.
 
-use bson::DateTime;
 use parking_lot::Mutex;
+
+use crate::Clock;
 
 /// How long the time stands still at most. A clock that was further ahead was wrong, and would spoil all dates for as long.
 const MAX_HOLD_MS: i64 = 60_000;
 
 /// This member's clock, which waits for the latest time that it knows of instead of going back.
-#[derive(Default)]
 pub struct WallClock {
+    clock: Clock,
     latest_ms: Mutex<i64>,
 }
 
 impl WallClock {
+    /// Reads the time from `clock`, and has seen no entry yet.
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { clock, latest_ms: Mutex::new(0) }
+    }
+
     /// Milliseconds since 1970.
     pub fn now_ms(&self) -> i64 {
-        self.follow(|| DateTime::now().timestamp_millis())
+        self.follow(|| self.clock.now_ms())
     }
 
     /// Notes the time of an entry.
@@ -43,7 +49,7 @@ mod tests {
 
     #[test]
     fn it_waits_for_a_clock_that_was_a_little_ahead_but_not_for_a_wrong_one() {
-        let clock = WallClock::default();
+        let clock = WallClock::new(Clock::system());
         assert_eq!([1000, 400, 1001].map(|system| clock.follow(|| system)), [1000, 1000, 1001]);
         clock.observe(5000);
         assert_eq!([1002, 5001].map(|system| clock.follow(|| system)), [5000, 5001]);

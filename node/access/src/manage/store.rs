@@ -7,7 +7,7 @@ use coffer_document::ErrorCode;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::internal::v1::{GrantedRole, OwnerGrant, UserRecord};
 use coffer_replica::system_records::{self, Expect, PutError};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::SystemKind;
 use prost::Message;
 
@@ -107,7 +107,7 @@ impl Edit {
             let time_ms = match shared.owner_grants.last() {
                 // Part of every setup, and there is no owner to warn. Without a time it is no alert, but the next grant is.
                 None if self.access.is_console(name) => 0,
-                last => now_ms().max(last.map_or(0, |last| last.time_ms + 1)),
+                last => self.serving.now_ms().max(last.map_or(0, |last| last.time_ms + 1)),
             };
             shared.owner_grants.push(OwnerGrant { time_ms, text });
             shared.owner_grants.drain(..shared.owner_grants.len().saturating_sub(MAX_OWNER_GRANTS));

@@ -9,7 +9,7 @@ use coffer_proto::v1::delete_backups_request::Target;
 use coffer_proto::v1::{
     BackupInfo, DeleteBackupsRequest, DeleteBackupsResponse, ObjectLock, RestorableRange,
 };
-use coffer_replica::{Deadline, Serving, now_ms};
+use coffer_replica::{Deadline, Serving};
 use coffer_storage::Feature;
 use tokio::time::timeout;
 
@@ -82,7 +82,7 @@ async fn plan_and_enter(
     let shared = backups.clone();
     let read = before.clone();
     let (order, _turn) = blocking(move || Ok((plan(&read, shared.catalog(&read)?, target)?, turn))).await?;
-    match edit(serving, |record| enter(record, &before, &order)).await {
+    match edit(serving, |record| enter(record, &before, &order, serving.now_ms())).await {
         Err(_) if !deadline.is_over() && has_newer_backup(&record::read(&serving.engine)?, &before) => {
             Ok(None)
         }
@@ -231,7 +231,7 @@ fn check_unlocked(
             )));
         }
     };
-    if until_ms > now_ms() {
+    if until_ms > backups.commands.member.now_ms() {
         let id = chain.id;
         let until = time_text(until_ms);
         return Err(refuse(format!("chain {id} is locked in the store until {until}: retry after that")));
@@ -240,7 +240,7 @@ fn check_unlocked(
 }
 
 /// Records an order that was planned on `before`, and returns the ids of its deletions.
-fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order) -> Result<Vec<u64>> {
+fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order, now_ms: i64) -> Result<Vec<u64>> {
     if order.deletions.is_empty() {
         return Ok(Vec::new());
     }
@@ -269,7 +269,7 @@ fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order) -> Res
             chain.open.take_if(|_| deletion.whole);
             chain.open.iter_mut().zip(last_kept).for_each(|(open, id)| open.last_backup = id);
         }
-        ids.push(next_id(record, now_ms()));
+        ids.push(next_id(record, now_ms));
     }
     if order.deletions.iter().any(|deletion| deletion.newest.is_some()) {
         record.newest = order.remaining.infos().pop();
@@ -355,7 +355,7 @@ mod tests {
             (BackupRecord { job, ..before.clone() }, "backup 9 is running"),
             (BackupRecord { newest, ..before.clone() }, "completed meanwhile"),
         ] {
-            assert!(enter(&mut record, &before, &order).unwrap_err().to_string().contains(why), "{why}");
+            assert!(enter(&mut record, &before, &order, 1).unwrap_err().to_string().contains(why), "{why}");
         }
     }
 
@@ -365,7 +365,7 @@ mod tests {
         for (test, chain) in [(true, 0), (false, 9)] {
             let job = Some(JobRecord { test, chain, ..JobRecord::default() });
             let mut record = BackupRecord { job, ..before.clone() };
-            enter(&mut record, &before, &order).unwrap();
+            enter(&mut record, &before, &order, 1).unwrap();
             assert_eq!(record.job.is_none(), test);
             assert!(record.newest.is_none() && record.chains[0].open.is_none());
         }

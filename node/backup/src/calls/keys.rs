@@ -13,7 +13,7 @@ use coffer_proto::v1::{
     BackupCheck, BackupKey, CheckOutcome, ListBackupKeysResponse, ObjectLock, RewrapBackupsRequest,
     RewrapBackupsResponse, ShredBackupsResponse,
 };
-use coffer_replica::{Deadline, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::TenantRecords;
 use tokio::time::timeout_at;
 
@@ -93,13 +93,25 @@ fn check_key(backups: &Backups, record: &BackupRecord, catalog: &Catalog, cmk: &
     for chain in needed.flat_map(|(_, chains)| chains) {
         let listed = catalog.chains.iter().find(|listed| listed.head.id == chain.id);
         match listed.map(|listed| listed.open(&cmks)) {
-            Some(Ok(_)) => check = check.or_else(|| Some(found(CheckOutcome::Good, ""))),
+            Some(Ok(_)) => {
+                check = check.or_else(|| Some(found(CheckOutcome::Good, "", backups.member.now_ms())))
+            }
             Some(Err(error)) => {
                 let is_outage = matches!(&error, ArchiveError::Kms { source, .. }
                     if matches!(source.class, KmsErrorClass::Unreachable | KmsErrorClass::NoVerdict));
-                return Some(found(if is_outage { CheckOutcome::Unknown } else { CheckOutcome::Bad }, error));
+                return Some(found(
+                    if is_outage { CheckOutcome::Unknown } else { CheckOutcome::Bad },
+                    error,
+                    backups.member.now_ms(),
+                ));
             }
-            None => check = Some(found(CheckOutcome::Unknown, format!("chain {} can't be listed", chain.id))),
+            None => {
+                check = Some(found(
+                    CheckOutcome::Unknown,
+                    format!("chain {} can't be listed", chain.id),
+                    backups.member.now_ms(),
+                ))
+            }
         }
     }
     check
@@ -263,7 +275,7 @@ pub async fn shred(
                 "no backup has a database of this name"
             }));
         }
-        check_unlocked(&record, &chains, &ids)?;
+        check_unlocked(&record, &chains, &ids, backups.member.now_ms())?;
         let mut keys = 0;
         for id in &ids {
             for (chain, _) in &chains {
@@ -318,6 +330,7 @@ fn check_unlocked(
     record: &BackupRecord,
     chains: &[(Chain, &ListedChain)],
     ids: &BTreeSet<u64>,
+    now_ms: i64,
 ) -> Result<()> {
     let has_lock = |store: u32| {
         record.stores.iter().any(|one| {
@@ -336,7 +349,7 @@ fn check_unlocked(
             }
         }
     }
-    if until_ms > now_ms() {
+    if until_ms > now_ms {
         return Err(refuse(format!("its keys are locked in the store until {}", time_text(until_ms))));
     }
     Ok(())

@@ -12,7 +12,7 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{BackupRecord, RenameCollection, RestoreRecord};
 use coffer_proto::v1::{RestoreJob, StartRestoreRequest};
 use coffer_replica::system_records::{Expect, remove};
-use coffer_replica::{Deadline, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::{StorageError, SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
 use tokio::sync::mpsc;
 
@@ -63,9 +63,9 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
         if let Some(running) = jobs.find(|job| job.finished_ms == 0) {
             return Err(refuse(format!("restore {} is running: retry when it is done", running.id)));
         }
-        let id = next_id(record, now_ms());
+        let id = next_id(record, serving.now_ms());
         let request = Some(recorded_request(&serving, &request));
-        let job = RestoreJob { id, request, started_ms: now_ms(), ..RestoreJob::default() };
+        let job = RestoreJob { id, request, started_ms: serving.now_ms(), ..RestoreJob::default() };
         record.restores.drain(..record.restores.len().saturating_sub(REMEMBERED - 1));
         record.restores.push(RestoreRecord { job: Some(job.clone()), term });
         Ok(job)
@@ -129,7 +129,7 @@ impl Restore {
             self.job.failure = short(&error.to_string());
             self.staging.discard().await;
         }
-        self.job.finished_ms = now_ms();
+        self.job.finished_ms = self.serving.now_ms();
         let outcome = if self.job.failure.is_empty() { "is complete" } else { "has failed" };
         self.backups.audit(format!("the restore {} {outcome}", self.job.id));
         let finish = |record: &mut BackupRecord| {

@@ -11,7 +11,7 @@ use coffer_proto::v1::{
     BackupJob, BackupStatus, BackupStore, ObjectLock, SetBackupsRequest, SetBackupsResponse,
     StartBackupRequest,
 };
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::Feature;
 use futures::future::join_all;
 
@@ -84,7 +84,7 @@ pub async fn set(
     let change = |record: &mut BackupRecord| {
         if record.stores.is_empty() {
             // Soon, so that a store that can't restore is noticed on the first day.
-            record.next_test_ms = now_ms() + HOUR_MS;
+            record.next_test_ms = serving.now_ms() + HOUR_MS;
         }
         let needed_ms = |policy: Policy| policy.every_ms + policy.keep_ms.max(policy.window_ms);
         if schedule::store_lock(record) != ObjectLock::None && needed_ms(changed) > needed_ms(policy(record))
@@ -95,7 +95,7 @@ pub async fn set(
         record.policy = Some(changed.into());
         forgotten.iter().try_for_each(|url| forget(record, &url.to_string()))?;
         store.iter().try_for_each(|store| enter(record, store))?;
-        schedule::advance(record, Moment { now_ms: now_ms(), cmk: &cmk });
+        schedule::advance(record, Moment { now_ms: serving.now_ms(), cmk: &cmk });
         Ok(())
     };
     let (record, ()) = edit(&serving, change).await?;
@@ -249,7 +249,7 @@ pub async fn start_backup(backups: &Backups, request: StartBackupRequest) -> Res
             // An increment would keep all backups before it for as long.
             full: request.full || keep_ms > usual_ms,
             on_demand: true,
-            kept_until_ms: now_ms() + keep_ms,
+            kept_until_ms: backups.commands.member.now_ms() + keep_ms,
             description: request.description.clone(),
             ..JobRecord::default()
         })
@@ -272,7 +272,7 @@ async fn order(backups: &Backups, job: impl Fn(&BackupRecord) -> Result<JobRecor
         if let Some(running) = record.job.as_ref().filter(|running| !running.test) {
             return Err(refuse(format!("backup {} is running: retry when it is done", running.id)));
         }
-        let job = JobRecord { id: next_id(record, now_ms()), ..job(record)? };
+        let job = JobRecord { id: next_id(record, backups.commands.member.now_ms()), ..job(record)? };
         Ok(public_job(record.job.insert(job)))
     };
     Ok(edit(&*leading(backups)?, change).await?.1)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use coffer_archive::time_text;
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::BackupRecord;
-use coffer_replica::{Serving, now_ms};
+use coffer_replica::Serving;
 use metrics::gauge;
 
 use super::{BACKUP_TIME, Task, is_encrypted};
@@ -38,7 +38,7 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
         0 => Some(format!(
             "no moment after {from} can be restored until the next backup is complete: its log was lost"
         )),
-        _ if now_ms() - until_ms > policy(record).window_ms => None,
+        _ if serving.now_ms() - until_ms > policy(record).window_ms => None,
         _ => Some(format!(
             "no moment between {from} and {} can be restored: its log was lost",
             time_text(until_ms)

@@ -10,7 +10,7 @@ use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
-use coffer_replica::{Serving, now_ms};
+use coffer_replica::Serving;
 use coffer_storage::Feature;
 use futures::future::join_all;
 use tokio::time::timeout;
@@ -74,7 +74,7 @@ impl Coordinator<'_> {
         let cmk = wanted_cmk(self.backups, self.serving)?;
         let arn = cmk.as_ref().map(ToString::to_string).unwrap_or_default();
         let advance = |record: &mut BackupRecord| {
-            schedule::advance(record, Moment { now_ms: now_ms(), cmk: &arn });
+            schedule::advance(record, Moment { now_ms: self.serving.now_ms(), cmk: &arn });
             self.end_restores(record);
             Ok(())
         };
@@ -106,7 +106,7 @@ impl Coordinator<'_> {
         let earlier = record.restores.iter_mut().filter(|restore| restore.term < self.term);
         for job in earlier.filter_map(|restore| restore.job.as_mut()).filter(|job| job.finished_ms == 0) {
             (job.finished_ms, job.failure) =
-                (now_ms(), "the leader changed: start the restore again".to_owned());
+                (self.serving.now_ms(), "the leader changed: start the restore again".to_owned());
         }
     }
 
@@ -133,7 +133,7 @@ impl Coordinator<'_> {
         cmk: Option<KeyName>,
         arn: &str,
     ) -> Result<()> {
-        let now_ms = now_ms();
+        let now_ms = self.serving.now_ms();
         let backups = self.backups.clone();
         let can_go_on = !job.on_demand && job.full && schedule::current(&record, arn).is_some();
         let store = record.stores.last().map_or(0, |store| store.id);
@@ -220,7 +220,7 @@ impl Coordinator<'_> {
         let silent =
             (self.heard.elapsed() > SILENCE).then(|| Outcome::Failed("it doesn't answer".to_owned()));
         let Some(outcome) = report.map_or(silent, |report| report.outcome.clone()) else { return Ok(()) };
-        let now_ms = now_ms();
+        let now_ms = self.serving.now_ms();
         let applied = self.serving.engine.databases().applied_index();
         let ends_test = job.test && (!matches!(outcome, Outcome::Failed(_)) || job.attempt >= TEST_ATTEMPTS);
         let change = |record: &mut BackupRecord| match &outcome {

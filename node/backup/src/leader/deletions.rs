@@ -8,7 +8,7 @@ use std::sync::Arc;
 use coffer_archive::{ArchiveError, ChainPlace, Deletion};
 use coffer_proto::internal::v1::{BackupRecord, DeletionRecord};
 use coffer_proto::v1::BackupInfo;
-use coffer_replica::{Serving, now_ms};
+use coffer_replica::Serving;
 use tokio::time::timeout;
 
 use super::Task;
@@ -78,14 +78,15 @@ async fn step(
             outcome => refusal = outcome?,
         }
     }
-    if !has_store || (has_ended && now_ms() - deletion.ended_ms > SWEEPING_MS) {
+    if !has_store || (has_ended && serving.now_ms() - deletion.ended_ms > SWEEPING_MS) {
         let forget = |record: &mut BackupRecord| {
             record.deletions.retain(|one| one.id != deletion.id);
             Ok(())
         };
         edit(serving, forget).await?;
     } else if !has_ended {
-        let change = |record: &mut BackupRecord| Ok(end(record, deletion.id, refusal.as_deref(), now_ms()));
+        let change =
+            |record: &mut BackupRecord| Ok(end(record, deletion.id, refusal.as_deref(), serving.now_ms()));
         if edit(serving, change).await?.1 {
             let outcome = if refusal.is_some() { "the store refused to delete" } else { "deleted" };
             backups.audit(format!("{outcome} {}", describe(deletion)));

@@ -42,9 +42,9 @@ struct Tried {
 
 impl Tried {
     /// A try has told nothing: a refusal stands, and a success no longer counts.
-    fn doubt(&mut self, why: impl ToString) {
+    fn doubt(&mut self, why: impl ToString, now_ms: i64) {
         if self.refusals == 0 {
-            self.check = found(CheckOutcome::Unknown, why);
+            self.check = found(CheckOutcome::Unknown, why, now_ms);
         }
     }
 }
@@ -86,13 +86,14 @@ impl Tries {
         for (cmk, chains) in needed {
             let turn = self.keys.get(cmk).map_or(0, |tried| tried.turn);
             let opened = self.open(backups, record, chains[turn % chains.len()]);
+            let now_ms = backups.member.now_ms();
             let tried = self.keys.entry(cmk.to_owned()).or_default();
             let why = match opened {
                 Ok(()) => None,
                 Err(BackupError::Archive(ArchiveError::Kms { source, .. })) => match source.class {
                     KmsErrorClass::Denied | KmsErrorClass::Misconfigured => Some(source.without_request_id()),
                     KmsErrorClass::Unreachable | KmsErrorClass::NoVerdict => {
-                        tried.doubt(source.without_request_id());
+                        tried.doubt(source.without_request_id(), now_ms);
                         continue;
                     }
                 },
@@ -104,7 +105,7 @@ impl Tries {
                             *tried = Tried { turn, ..Tried::default() };
                         }
                         tried.turn += 1;
-                        tried.doubt(error);
+                        tried.doubt(error, now_ms);
                         continue;
                     }
                     Some(state) => Some(format!("{STATE}{state}")),
@@ -112,10 +113,12 @@ impl Tries {
             };
             *tried = match why {
                 Some(why) => {
-                    let check = found(CheckOutcome::Bad, &why);
+                    let check = found(CheckOutcome::Bad, &why, now_ms);
                     Tried { turn, refusals: tried.refusals.saturating_add(1), why, check }
                 }
-                None => Tried { turn: turn + 1, check: found(CheckOutcome::Good, ""), ..Tried::default() },
+                None => {
+                    Tried { turn: turn + 1, check: found(CheckOutcome::Good, "", now_ms), ..Tried::default() }
+                }
             };
         }
         self

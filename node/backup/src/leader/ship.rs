@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use coffer_archive::{ArchiveError, LogPosition};
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::{BackupRecord, OpenChain};
-use coffer_replica::{Deadline, Serving, linearize, now_ms};
+use coffer_replica::{Deadline, Serving, linearize};
 use metrics::gauge;
 use tokio::time::sleep;
 
@@ -74,7 +74,7 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
     let mut wishes = backups.leading.wanted.subscribe();
     // Until the store has answered, a new leader knows only of the newest backup.
     let newest = record::read(&serving.engine).ok().and_then(|record| record.newest);
-    let mut complete_ms = newest.map_or_else(now_ms, |backup| backup.time_ms);
+    let mut complete_ms = newest.map_or_else(|| serving.now_ms(), |backup| backup.time_ms);
     loop {
         changes.mark_unchanged();
         let wanted = *wishes.borrow_and_update();
@@ -148,7 +148,7 @@ impl Shipper<'_> {
         };
         // In this order: all that was acknowledged before this time is applied now.
         let began = Instant::now();
-        let time_ms = now_ms();
+        let time_ms = backups.commands.member.now_ms();
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
         let end = self.applied() + 1;
         let engine = self.serving.engine.clone();
@@ -222,7 +222,7 @@ impl Shipper<'_> {
         if error.is_damage() {
             let what = error.to_string();
             let change = |record: &mut BackupRecord| {
-                schedule::damaged(record, &what, now_ms());
+                schedule::damaged(record, &what, self.serving.now_ms());
                 record
                     .chains
                     .iter_mut()
@@ -257,8 +257,8 @@ impl Shipper<'_> {
         };
         leading.shipped.send_if_modified(|known| std::mem::replace(known, shipped) != shipped);
         let is_complete = is_off(record) || (!cursors.is_empty() && shipped.index >= self.applied());
-        *complete_ms = if is_complete { now_ms() } else { shipped.until_ms.max(*complete_ms) };
-        gauge!(BACKUP_LAG).set((now_ms() - *complete_ms).max(0) as f64 / 1000.0);
+        *complete_ms = if is_complete { self.serving.now_ms() } else { shipped.until_ms.max(*complete_ms) };
+        gauge!(BACKUP_LAG).set((self.serving.now_ms() - *complete_ms).max(0) as f64 / 1000.0);
         let problem = cursors.values().find_map(|cursor| cursor.problem.as_ref());
         leading.note(Task::Log, problem.map(|problem| format!("can't ship the log: {problem}")));
         let foreign = problem.filter(|problem| matches!(problem, BackupError::Differs(_)));

@@ -9,7 +9,7 @@ use coffer_archive::expiry::{self, Rules};
 use coffer_archive::{Catalog, ListedChain, ManifestHead};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, RewrappedKey};
 use coffer_proto::v1::{CheckOutcome, ObjectLock};
-use coffer_replica::{Serving, now_ms};
+use coffer_replica::Serving;
 use tokio::time::timeout;
 
 use super::{Task, schedule};
@@ -42,9 +42,9 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
         let is_set_up = record::read(&serving.engine).is_ok_and(|record| !record.stores.is_empty());
         let problem = if is_set_up { survey(backups, serving).await.err() } else { None };
         *lock(&backups.leading.surveyed) = is_set_up.then(|| match &problem {
-            None => found(CheckOutcome::Good, ""),
-            Some(error) if error.is_damage() => found(CheckOutcome::Bad, error),
-            Some(error) => found(CheckOutcome::Unknown, error),
+            None => found(CheckOutcome::Good, "", serving.now_ms()),
+            Some(error) if error.is_damage() => found(CheckOutcome::Bad, error, serving.now_ms()),
+            Some(error) => found(CheckOutcome::Unknown, error, serving.now_ms()),
         });
         let pause = if problem.is_some() { RETRY } else { PERIOD };
         backups
@@ -69,7 +69,7 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
             schedule::damaged(
                 record,
                 &format!("the store lacks backup {id}: it was deleted, or the store was put back"),
-                now_ms(),
+                serving.now_ms(),
             );
         }
         Ok(())
@@ -94,7 +94,7 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
     }
     if policy.expire && !policy.paused && unlisted.is_none() {
         let rules = Rules {
-            now_ms: now_ms(),
+            now_ms: backups.commands.member.now_ms(),
             window_ms: policy.window_ms,
             open: open_chains(record).map(|(chain, _)| chain.id).collect(),
             locked: record

@@ -19,7 +19,7 @@ use coffer_proto::internal::v1::{TenantRecord, TenantRestoreJob};
 use coffer_proto::message;
 use coffer_proto::v1::restore_target::Target as Chosen;
 use coffer_proto::v1::{RestoreTarget, RestoreTenantRequest, TenantRestore};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, require};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
 pub(crate) use self::work::run;
@@ -42,9 +42,9 @@ pub async fn order(
     require(serving.features(), Feature::TenantLifecycle).map_err(ServiceError::from)?;
     require_encryption(&serving)?;
     require_store(&record::read(&serving.engine)?)?;
-    check_state(&tenant)?;
+    check_state(&tenant, serving.now_ms())?;
     let target = target(&tenant, &request).map_err(ServiceError::from)?;
-    let restore = message!(TenantRestore { request: Some(request), ordered_ms: now_ms() });
+    let restore = message!(TenantRestore { request: Some(request), ordered_ms: serving.now_ms() });
     let job = TenantRestoreJob { restore: Some(restore), tenant_id: tenant.id, target };
     let (restore, is_new) = queue::edit(&serving, |jobs| queue::enter(jobs, job.clone())).await?;
     if is_new {
@@ -68,7 +68,7 @@ pub fn latest(backups: &Backups, serving: &Serving) -> Result<HashMap<u64, Tenan
 }
 
 /// Refuses a tenant that can't be restored now.
-fn check_state(tenant: &TenantRecord) -> Result<()> {
+fn check_state(tenant: &TenantRecord, now_ms: i64) -> Result<()> {
     let why = match tenant.erasure {
         Some(erasure) if erasure.begun_ms == 0 => "is going to be erased: cancel that first",
         Some(_) => "was erased",
@@ -80,7 +80,7 @@ fn check_state(tenant: &TenantRecord) -> Result<()> {
         None if tenant.is_removed && tenant.removed_ms == 0 => {
             "is being removed: repeat `coffer tenant remove` first"
         }
-        None if tenant.is_removed && tenant.kept_until_ms > now_ms() => {
+        None if tenant.is_removed && tenant.kept_until_ms > now_ms => {
             "was removed while it was locked, and its writes can still be retried: wait until `coffer tenant list` no longer shows it"
         }
         None if tenant.is_converting => "is being converted: retry when that is complete",

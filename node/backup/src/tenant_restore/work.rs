@@ -11,7 +11,7 @@ use coffer_keyring::TenantId;
 use coffer_keys::tenants::{claim_names, drop_databases, mark_removed, no_tenant, require_encryption, store};
 use coffer_proto::internal::v1::{TenantRecord, TenantRestoreJob};
 use coffer_proto::v1::{RestoreTenantRequest, TenantRestore};
-use coffer_replica::{Deadline, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, PausePoint, ServiceError, Serving};
 use coffer_storage::sequencer::{LAST_SWITCH, Switch};
 use coffer_storage::{SystemKind, TEMPORARY_PREFIX};
 use tokio::sync::mpsc;
@@ -92,7 +92,7 @@ impl<'a> Attempt<'a> {
             }
         }
         self.end_return().await?;
-        self.restore.finished_ms = now_ms();
+        self.restore.finished_ms = self.serving.now_ms();
         self.save().await?;
         let outcome = if self.restore.failure.is_empty() { "is complete" } else { "has failed" };
         store::audit(
@@ -129,14 +129,14 @@ impl<'a> Attempt<'a> {
             .named(name)
             .filter(|(tenant, _)| tenant.id == self.tenant_id && !tenant.is_removed)
         {
-            Some((tenant, _)) => check_state(tenant),
+            Some((tenant, _)) => check_state(tenant, self.serving.now_ms()),
             None => Err(refuse("the tenant was removed meanwhile")),
         }
     }
 
     async fn restore(&mut self) -> Result<()> {
         let tenant = self.tenant()?;
-        check_state(&tenant)?;
+        check_state(&tenant, self.serving.now_ms())?;
         self.ship_log(&tenant).await?;
         let tenant = self.bring_back(tenant).await?;
         let _waiver = self.serving.engine.tenants().waive_quota(TenantId(tenant.id));
@@ -163,6 +163,7 @@ impl<'a> Attempt<'a> {
         while let Some(piece) = pieces.recv().await {
             self.check_wanted(&tenant.name)?;
             self.staging.add(piece).await?;
+            self.serving.reach(PausePoint::RestorePieceStaged).await;
             self.restore.collections = self.staging.collections.len() as u64;
             self.restore.documents = self.staging.documents;
             *lock(&self.backups.leading.tenant_restore) = Some(self.restore.clone());
@@ -196,7 +197,7 @@ impl<'a> Attempt<'a> {
         }
         require_encryption(self.serving)?;
         let revive = |tenant: &mut TenantRecord| {
-            check_state(tenant)?;
+            check_state(tenant, self.serving.now_ms())?;
             tenant.is_removed = false;
             tenant.removed_ms = 0;
             tenant.is_returning = true;
@@ -265,7 +266,9 @@ impl<'a> Attempt<'a> {
             staged.entry(id).or_default();
         }
         let switch = Switch { id: self.restore.id, term: self.term, staged, replaces: self.is_in_place() };
-        Ok(self.serving.switch(&switch, &deadline).await?)
+        self.serving.switch(&switch, &deadline).await?;
+        self.serving.reach(PausePoint::RestoreSwitched).await;
+        Ok(())
     }
 
     async fn save(&self) -> Result<()> {
@@ -277,6 +280,8 @@ impl<'a> Attempt<'a> {
             own.for_each(|stored| stored.clone_from(&self.restore));
             Ok(())
         };
-        queue::edit(self.serving, replace).await
+        queue::edit(self.serving, replace).await?;
+        self.serving.reach(PausePoint::RestoreSaved).await;
+        Ok(())
     }
 }

@@ -4,7 +4,6 @@ use coffer_archive::{ArchiveError, Chain, Manifest, ManifestHead, SnapshotWriter
 use coffer_keys::tenants::store::is_gone;
 use coffer_proto::internal::v1::{BackupRecord, JobRecord, TenantRecord};
 use coffer_proto::v1::BackupInfo;
-use coffer_replica::now_ms;
 use coffer_storage::{
     ADMIN, Feature, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError, detach_stored_wrap,
 };
@@ -32,7 +31,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         return Err(ArchiveError::Refused("its copy of a tenant's database is damaged".to_owned()).into());
     }
     let last = view.meta().last_log_id.ok_or(ArchiveError::Cancelled)?;
-    let time_ms = now_ms();
+    let time_ms = pace.serving.now_ms();
     let head = ManifestHead {
         term: *last.leader_id,
         log_index: last.index,
@@ -126,7 +125,7 @@ fn write(
                 head.left_out += 1;
                 // The drop may still be under way.
                 head.whole_index = engine.databases().published_index() + 1;
-                head.whole_ms = now_ms();
+                head.whole_ms = engine.now_ms();
             }
             result => result?,
         }

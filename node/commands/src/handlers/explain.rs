@@ -5,7 +5,7 @@ use coffer_document::ErrorCode;
 use coffer_document::decode_document;
 use coffer_proto::internal::v1::Command;
 use coffer_proto::internal::v1::command::Action;
-use coffer_replica::{GivenUp, Refusal, ServiceError, now_ms};
+use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::{Cancel, FEATURE, Operation, Verbosity};
 
 use super::{aggregate, count, delete, distinct, find, find_and_modify, update};
@@ -46,21 +46,21 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             Operation::Distinct(query, key)
         }
         "aggregate" => aggregate::read(call, inner)?.explained(call).await?,
-        "update" => written(Action::Update(update::read_single(call, inner)?)),
-        "delete" => written(Action::Delete(delete::read_single(call, inner)?)),
-        _ => written(find_and_modify::read(call, inner)?),
+        "update" => written(call, Action::Update(update::read_single(call, inner)?)),
+        "delete" => written(call, Action::Delete(delete::read_single(call, inner)?)),
+        _ => written(call, find_and_modify::read(call, inner)?),
     };
     let mut reply = explanation(call, operation, verbosity).await?;
     reply.insert("command", decode_document(&command)?);
     Reply::new(reply, 0)
 }
 
-fn written(action: Action) -> Operation {
+fn written(call: &Call, action: Action) -> Operation {
     // Any time defines `$$CLUSTER_TIME`.
     let command = Command {
         feature: FEATURE,
         cluster_time: 1,
-        now_ms: now_ms(),
+        now_ms: call.context.member.now_ms(),
         action: Some(action),
         ..Command::default()
     };

@@ -9,8 +9,8 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DeleteDocuments, IndexReference, ScanWindow};
 use coffer_replica::Serving;
+use coffer_replica::propose_system;
 use coffer_replica::scheduler::{Turn, WorkKind};
-use coffer_replica::{now_ms, propose_system};
 use coffer_storage::TtlIndex;
 use metrics::counter;
 use tokio::time::sleep;
@@ -35,7 +35,8 @@ pub(super) async fn delete_expired(serving: &Serving, interval: Duration) -> Inf
         if !matches!(serving.engine.system().unaccepted_restore(), Ok(None)) {
             return Vec::new();
         }
-        let due = with_engine(serving, |engine| Ok(engine.catalogs().databases_with_expiries(now_ms())));
+        let due =
+            with_engine(serving, |engine| Ok(engine.catalogs().databases_with_expiries(engine.now_ms())));
         due.await.unwrap_or_default()
     };
     serving.scheduler.run(WorkKind::Expiry, list, |database, left| take_turn(serving, database, left)).await
@@ -43,9 +44,10 @@ pub(super) async fn delete_expired(serving: &Serving, interval: Duration) -> Inf
 
 async fn take_turn(serving: &Serving, database: DatabaseId, mut left: Deletions) -> Turn<Deletions> {
     // Also in later turns: the tenant may have become idle again, and an index may have been dropped or changed meanwhile.
-    let due = with_engine(serving, move |engine| engine.catalogs().due_expiries(database, now_ms())).await;
+    let due =
+        with_engine(serving, move |engine| engine.catalogs().due_expiries(database, engine.now_ms())).await;
     let Some(indexes) = due else { return Turn::Failed };
-    let present: Deletions = indexes.iter().filter_map(deletion).collect();
+    let present: Deletions = indexes.iter().filter_map(|index| deletion(index, serving.now_ms())).collect();
     left = if left.is_empty() { present } else { continued(left, &present) };
     let began = Instant::now();
     let mut has_failed = false;
@@ -86,8 +88,8 @@ fn continued(left: Deletions, present: &Deletions) -> Deletions {
 }
 
 /// The command that deletes all that has expired by an index.
-fn deletion(index: &TtlIndex) -> Option<DeleteDocuments> {
-    let filter = index.spec.expired_filter(DateTime::from_millis(now_ms()))?;
+fn deletion(index: &TtlIndex, now_ms: i64) -> Option<DeleteDocuments> {
+    let filter = index.spec.expired_filter(DateTime::from_millis(now_ms))?;
     // A hint can't use a hidden index.
     let hint = (!index.spec.is_hidden())
         .then(|| IndexReference { name: index.spec.name().to_owned(), ..IndexReference::default() });

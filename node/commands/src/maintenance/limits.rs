@@ -6,8 +6,8 @@ use std::time::Instant;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::Serving;
+use coffer_replica::propose_system;
 use coffer_replica::scheduler::{Turn, WorkKind};
-use coffer_replica::{now_ms, propose_system};
 use tokio::time::sleep;
 
 use super::{ENTRY_LIMIT, poll_interval, rest, with_engine};
@@ -15,13 +15,16 @@ use super::{ENTRY_LIMIT, poll_interval, rest, with_engine};
 pub(super) async fn trim_events(serving: &Serving) -> Infallible {
     let list = || async {
         sleep(poll_interval(serving)).await;
-        with_engine(serving, |engine| engine.streams().databases_to_trim(now_ms())).await.unwrap_or_default()
+        with_engine(serving, |engine| engine.streams().databases_to_trim(engine.now_ms()))
+            .await
+            .unwrap_or_default()
     };
     serving.scheduler.run(WorkKind::Trimming, list, |database, ()| trim(serving, database)).await
 }
 
 async fn trim(serving: &Serving, database: DatabaseId) -> Turn<()> {
-    let Some(due) = with_engine(serving, move |engine| engine.streams().due_trim(database, now_ms())).await
+    let Some(due) =
+        with_engine(serving, move |engine| engine.streams().due_trim(database, engine.now_ms())).await
     else {
         return Turn::Failed;
     };

@@ -8,7 +8,7 @@ use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{ModifyCollection, MoveLease};
-use coffer_replica::{Deadline, ServiceError, now_ms, propose_system};
+use coffer_replica::{Deadline, ServiceError, propose_system};
 
 use super::staging::{Staging, UNDO_LIMIT, definition};
 use super::{Namespace, OutputRows};
@@ -52,7 +52,7 @@ impl Lease {
     }
 
     async fn renew(&mut self, write: &mut Write) -> Result<(), ServiceError> {
-        let until_ms = now_ms() + LEASE_MS;
+        let until_ms = write.serving().now_ms() + LEASE_MS;
         write.put(self.change(until_ms, false)).await?;
         self.until_ms = until_ms;
         Ok(())
@@ -107,7 +107,7 @@ impl Relocation {
         let mut rows = OutputRows::of_collection(&self.context, self.deadline, source, &lease.name)?;
         loop {
             let documents = rows.next().await?;
-            if documents.is_empty() || lease.until_ms - now_ms() < LEASE_MS / 2 {
+            if documents.is_empty() || lease.until_ms - write.serving().now_ms() < LEASE_MS / 2 {
                 lease.renew(write).await?;
             }
             if documents.is_empty() {

@@ -2,7 +2,7 @@
 
 use coffer_proto::help::find;
 use coffer_proto::internal::v1::AlertRecord;
-use coffer_replica::now_ms;
+use coffer_storage::Clock;
 use metrics::counter;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -21,12 +21,13 @@ fn alert_raised(kind: AlertKind) {
 /// Conditions may be reported repeatedly; only changes are recorded.
 pub struct Alerts {
     book: Mutex<AlertBook>,
+    clock: Clock,
 }
 
 impl Alerts {
-    /// No alerts yet. `member` is this member's id.
-    pub fn new(member: u64) -> Self {
-        Self { book: Mutex::new(AlertBook::new(member)) }
+    /// No alerts yet. `member` is this member's id, and `clock` dates the alerts.
+    pub fn new(member: u64, clock: Clock) -> Self {
+        Self { book: Mutex::new(AlertBook::new(member)), clock }
     }
 
     /// Raises an alert of this member. `subject` distinguishes alerts of one kind, such as a Region; it may be empty.
@@ -42,13 +43,13 @@ impl Alerts {
 
     /// A condition of this member is over.
     pub fn resolve(&self, kind: AlertKind, subject: &str) {
-        let over = self.book().resolve(kind, subject, now_ms());
+        let over = self.book().resolve(kind, subject, self.clock.now_ms());
         over.iter().for_each(|over| report(kind, over));
     }
 
     /// Resolves this member's alerts of `kind` except those of `subjects`.
     pub fn retain(&self, kind: AlertKind, subjects: &[&str]) {
-        let over = self.book().retain(kind, false, subjects, now_ms());
+        let over = self.book().retain(kind, false, subjects, self.clock.now_ms());
         over.iter().for_each(|over| report(kind, over));
     }
 
@@ -77,7 +78,7 @@ impl Alerts {
 
     /// Resolves the replica set's alerts of `kind` except those of `subjects`; only for the leader.
     pub fn retain_of_set(&self, kind: AlertKind, subjects: &[&str]) {
-        let over = self.book().retain(kind, true, subjects, now_ms());
+        let over = self.book().retain(kind, true, subjects, self.clock.now_ms());
         over.iter().for_each(|over| report(kind, over));
     }
 
@@ -98,12 +99,12 @@ impl Alerts {
 
     /// Notes that `by` has seen the open alert `id` of this member.
     pub fn acknowledge(&self, id: &str, by: &str) -> Option<AlertRecord> {
-        self.book().acknowledge(id, by, now_ms())
+        self.book().acknowledge(id, by, self.clock.now_ms())
     }
 
     fn take_in(&self, alert: NewAlert) {
         let kind = alert.kind;
-        let change = self.book().raise(alert, now_ms());
+        let change = self.book().raise(alert, self.clock.now_ms());
         change.iter().for_each(|change| report(kind, change));
     }
 
@@ -139,7 +140,7 @@ mod tests {
 
     #[test]
     fn what_is_raised_is_open_until_it_is_resolved() {
-        let alerts = Alerts::new(1);
+        let alerts = Alerts::new(1, coffer_storage::Clock::system());
         alerts.set(AlertKind::Clock, "", Some("a minute off".to_owned()));
         alerts.raise_as(AlertKind::KmsUnreachable, "eu-west-1", "CK0014", "away");
         alerts.raise_of_set(AlertKind::OldCmkNeeded, "arn", "members 2 and 3 need it");

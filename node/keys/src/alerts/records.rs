@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use coffer_proto::internal::v1::{AlertRecord, MemberKeysRecord};
 use coffer_replica::system_records::PutError;
-use coffer_replica::{Serving, now_ms, system_records};
+use coffer_replica::{Serving, system_records};
 use coffer_storage::{Engine, StorageError, SystemKind};
 
 use super::book::acknowledge;
@@ -41,7 +41,7 @@ pub async fn keep(
     reports: &[MemberKeysRecord],
 ) -> Result<(), PutError> {
     let stored = read(&serving.engine).await.map_err(|error| PutError::Unknown(error.to_string()))?;
-    for put in merge(&stored, reports, members, leader, now_ms()) {
+    for put in merge(&stored, reports, members, leader, serving.now_ms()) {
         system_records::send(&serving.raft, put, WRITE_LIMIT).await?;
     }
     Ok(())
@@ -62,7 +62,7 @@ pub(super) async fn acknowledge_stored(
         let open = |record: &&StoredAlert| record.alert.id == id && record.alert.resolved_ms == 0;
         let Some(record) = stored.iter().find(open) else { return Ok(None) };
         let mut alert = record.alert.clone();
-        acknowledge(&mut alert, by, now_ms());
+        acknowledge(&mut alert, by, serving.now_ms());
         if alert == record.alert {
             return Ok(Some(alert));
         }

@@ -212,7 +212,7 @@ mod tests {
     #[tokio::test]
     async fn events_are_written_in_order_and_all_of_them_before_it_closes() {
         let dir = tempfile::tempdir().unwrap();
-        let alerts = Arc::new(Alerts::new(1));
+        let alerts = Arc::new(Alerts::new(1, coffer_storage::Clock::system()));
         let audit = Audit::new(alerts.clone());
         assert_eq!(audit.head(), AuditHead::default());
         audit.open(&dir.path().join("audit"));
@@ -231,7 +231,7 @@ mod tests {
     #[tokio::test]
     async fn events_for_which_there_is_no_room_are_counted_in_the_log() {
         let dir = tempfile::tempdir().unwrap();
-        let alerts = Arc::new(Alerts::new(1));
+        let alerts = Arc::new(Alerts::new(1, coffer_storage::Clock::system()));
         let audit = Audit::new(alerts.clone());
         audit.open(&dir.path().join("audit"));
         audit.close(Duration::from_secs(30)).await;
@@ -252,7 +252,7 @@ mod tests {
     #[tokio::test]
     async fn a_log_that_cannot_be_written_is_an_alert_and_stops_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        let alerts = Arc::new(Alerts::new(1));
+        let alerts = Arc::new(Alerts::new(1, coffer_storage::Clock::system()));
         let audit = Audit::new(alerts.clone());
         fs::write(dir.path().join("audit"), "in its way").unwrap();
         audit.open(&dir.path().join("audit"));

@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_verdict_names_the_one_before_it() {
-        let audit = Audit::new(Arc::new(Alerts::new(1)));
+        let audit = Audit::new(Arc::new(Alerts::new(1, coffer_storage::Clock::system())));
         let news = KeyNews::new(audit, &KeyAccess::off());
         let verdict = |verdict, code: &str, request_id: &str| KeyEvent::Verdict {
             region: Region::parse("eu-central-1").unwrap(),

@@ -27,7 +27,7 @@ use std::time::Duration;
 use coffer_keyring::WrapInfo;
 use coffer_keyring::health::{ProbeOutcome, probe};
 use coffer_keyring::kms::Region;
-use coffer_replica::{Concern, now_ms};
+use coffer_replica::Concern;
 use coffer_verdict::{AccessState, Decision, Event, Machine, Observation, Policy};
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -173,7 +173,7 @@ impl Watch {
         }
         let created = outcome.key_created.map_or(0, |created| created.unix().saturating_mul(1000));
         // New material is as good as a new key; DescribeKey does not say when it came.
-        let born = if outcome.stale_wrap == Some(true) { now_ms() } else { created };
+        let born = if outcome.stale_wrap == Some(true) { self.keys.member.now_ms() } else { created };
         self.keys.set_kms_status(|status| status.birth.note(&status.cmk_arn, born));
     }
 

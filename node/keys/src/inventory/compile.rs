@@ -6,7 +6,7 @@ use coffer_keyring::WrapInfo;
 use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord};
 use coffer_proto::inventory::{KeyInventory, KeyUse};
-use coffer_replica::{Serving, now_ms};
+use coffer_replica::Serving;
 use coffer_storage::{StorageError, SystemKind};
 use prost::Message;
 
@@ -35,7 +35,7 @@ pub(super) fn compile(keys: &Keys, serving: &Serving) -> Result<KeyInventory, St
     let backups = read_backups(&serving.engine)?.0;
     let mut list = of_records(keys.access.cmk().as_ref(), &members, &backups);
     add_standbys(&mut list, keys.access.standby().as_ref(), &standbys, &backups);
-    Ok(KeyInventory { log_index, updated_ms: now_ms(), ..list })
+    Ok(KeyInventory { log_index, updated_ms: serving.now_ms(), ..list })
 }
 
 /// `members`: the key of each; empty for one without encryption.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use coffer_keyring::kms::{KeyDescription, KeyName, KeyState, KmsError, PROBE_LIMIT};
 use coffer_proto::inventory::{DELETED, KeyInventory, KeyReplica};
-use coffer_replica::now_ms;
+use coffer_storage::Clock;
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -53,16 +53,21 @@ pub(super) fn enter(list: &mut KeyInventory, arn: &str, answer: &Answer, asked_m
 }
 
 /// Enters the key states that new probes were denied with, so that the first status with a denial has them.
-pub(super) fn enter_denials(list: &mut KeyInventory, before: &[RegionStatus], status: &KmsStatus) {
+pub(super) fn enter_denials(
+    list: &mut KeyInventory,
+    before: &[RegionStatus],
+    status: &KmsStatus,
+    now_ms: i64,
+) {
     let key = list.keys.iter_mut().find(|key| key.has(&status.cmk_arn));
     for replica in key.into_iter().flat_map(|key| &mut key.replicas) {
         let mut denials =
             status.regions.iter().filter(|one| one.verdict == "denied" && !before.contains(one));
         let Some(probed) = denials.find(|one| one.region == replica.region) else { continue };
         match serde_json::from_value::<KeyState>(probed.key_state.clone().into()) {
-            Ok(state) if state.is_revoked() => set_state(replica, &state, now_ms()),
+            Ok(state) if state.is_revoked() => set_state(replica, &state, now_ms),
             _ if probed.last_error_code == "DisabledException" => {
-                set_state(replica, &KeyState::Disabled, now_ms())
+                set_state(replica, &KeyState::Disabled, now_ms)
             }
             _ => {}
         }
@@ -79,7 +84,7 @@ fn set_state(replica: &mut KeyReplica, state: &KeyState, state_ms: i64) {
 }
 
 /// Describes every replica once, also those that the answers name.
-pub async fn describe_all(access: &KeyAccess, list: &mut KeyInventory) {
+pub async fn describe_all(access: &KeyAccess, list: &mut KeyInventory, clock: &Clock) {
     let mut asked = BTreeSet::new();
     loop {
         let all = list.keys.iter().flat_map(|key| &key.replicas).map(|replica| replica.arn.clone());
@@ -88,7 +93,7 @@ pub async fn describe_all(access: &KeyAccess, list: &mut KeyInventory) {
             return;
         }
         for (arn, answer) in new.iter().zip(join_all(new.iter().map(|arn| describe(access, arn))).await) {
-            enter(list, arn, &answer, now_ms());
+            enter(list, arn, &answer, clock.now_ms());
         }
     }
 }
@@ -138,7 +143,7 @@ mod tests {
         let mut list = KeyInventory::default();
         list.key_mut(&home.to_string());
         let mut seen = async |access: &KeyAccess| {
-            describe_all(access, &mut list).await;
+            describe_all(access, &mut list, &Clock::system()).await;
             let replicas = list.keys[0].replicas.iter();
             replicas
                 .map(|one| format!("{} {} {}", one.state, one.can_open, one.error_code.is_empty()))

@@ -41,8 +41,8 @@ impl Inventory {
     }
 
     /// The probes of this member's key have changed from `before` to `status`.
-    pub(crate) fn probed(&self, before: &[RegionStatus], status: &KmsStatus) {
-        self.list().iter_mut().for_each(|list| describe::enter_denials(list, before, status));
+    pub(crate) fn probed(&self, before: &[RegionStatus], status: &KmsStatus, now_ms: i64) {
+        self.list().iter_mut().for_each(|list| describe::enter_denials(list, before, status, now_ms));
     }
 
     fn list(&self) -> MutexGuard<'_, Option<KeyInventory>> {

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use coffer_keyring::kms::KmsErrorClass;
 use coffer_proto::inventory::{self, DELETED, InventoryKey, KeyInventory};
-use coffer_replica::now_ms;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::task::spawn_blocking;
@@ -56,7 +55,9 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
                     let access = keys.access.clone();
                     let arn = replica.arn.clone();
                     let is_former = key.is_former();
-                    asking.push(async move { (now_ms(), describe(&access, &arn).await, arn, is_former) });
+                    asking.push(async move {
+                        (keys.member.now_ms(), describe(&access, &arn).await, arn, is_former)
+                    });
                 }
             }
         }

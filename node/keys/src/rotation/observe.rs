@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord, ReportKeysRequest, SettingsRecord};
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Deadline, LeaderHint, PeerCall, ServiceError, Serving, linearize, now_ms};
+use coffer_replica::{Deadline, LeaderHint, PeerCall, ServiceError, Serving, linearize};
 use coffer_storage::raft::wire::WireError;
 use coffer_storage::raft::{Membership, wire};
 use coffer_storage::{Engine, StorageError, SystemKind};
@@ -99,7 +99,7 @@ pub(super) async fn observe(
         targets,
         members,
         databases: serving.keyring.databases().iter().map(|id| id.0).collect(),
-        now_ms: now_ms(),
+        now_ms: serving.now_ms(),
         backups,
     };
     let reports = answers.into_values().filter(|report| !report.rebuilding).collect();

@@ -3,7 +3,7 @@
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keyring::{DatabaseId, KeyOwner, Keyring, WrapInfo};
 use coffer_proto::internal::v1::{DatabaseKeyState, MemberKeysRecord, ReportKeysRequest, ShredState};
-use coffer_replica::{NotServing, Serving, now_ms};
+use coffer_replica::{NotServing, Serving};
 use coffer_storage::Engine;
 use coffer_storage::raft::wire::FORMAT;
 
@@ -136,7 +136,7 @@ pub(super) fn of_keyring(rotator: &Rotator, keyring: &Keyring) -> MemberKeysReco
     MemberKeysRecord {
         format: FORMAT,
         member_id: rotator.member.identity().member_id.0,
-        reported_ms: now_ms(),
+        reported_ms: rotator.member.now_ms(),
         cmk_arn: wrap.as_ref().map(|wrap| wrap.cmk.to_string()).unwrap_or_default(),
         standby_key: wrap
             .as_ref()

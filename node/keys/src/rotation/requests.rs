@@ -6,7 +6,7 @@ use std::time::Duration;
 use coffer_proto::internal::v1::MemberKeysRecord;
 use coffer_proto::v1;
 use coffer_replica::system_records::{PutError, put};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, linearize, now_ms};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, linearize};
 use coffer_storage::SystemKind;
 
 use super::observe::{ONLY, ObserveError, observe, read_targets};
@@ -59,7 +59,7 @@ pub async fn request(
     request: KeyRequest,
     deadline: &Deadline,
 ) -> Result<u64, ServiceError> {
-    let now = now_ms();
+    let now = serving.now_ms();
     let database = match &request {
         KeyRequest::Master { member: Some(id) } => {
             check_member(serving, *id)?;
@@ -103,7 +103,7 @@ pub async fn defer(
     };
     let until = match days {
         0 => 0,
-        days => now_ms().saturating_add(i64::from(days.min(MAX_DEFERRAL_DAYS)) * DAY_MS).min(limit),
+        days => serving.now_ms().saturating_add(i64::from(days.min(MAX_DEFERRAL_DAYS)) * DAY_MS).min(limit),
     };
     edit(serving, deadline, |targets| {
         targets.defer(until);

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use coffer_keyring::Keyring;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
+use coffer_replica::Serving;
 use coffer_replica::system_records::PutError;
-use coffer_replica::{Serving, now_ms};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -117,7 +117,7 @@ async fn begin(serving: &Serving, seed: &KeySettings) {
     if !serving.is_leader() {
         return;
     }
-    let first = seed.clone().with_version(1, now_ms());
+    let first = seed.clone().with_version(1, serving.now_ms());
     match store::write(&serving.raft, &first, 0).await {
         Ok(_) => {
             tracing::info!(cmk = %first.cmk(), home = %first.home(), "initial customer key settings of the replica set")

@@ -15,7 +15,7 @@ use coffer_proto::v1::{
 };
 use coffer_replica::system_records::PutError;
 use coffer_replica::{
-    Deadline, LeaderHint, PeerCall, PeerCallError, ServiceError, Serving, Uncertainty, linearize, now_ms,
+    Deadline, LeaderHint, PeerCall, PeerCallError, ServiceError, Serving, Uncertainty, linearize,
 };
 use coffer_storage::Feature;
 use futures::future::join_all;
@@ -87,7 +87,7 @@ pub async fn change(
         None => (0, SettingsRecord::clone(&keys.access.settings())),
     };
     let mut answer = KmsChangeResponse { settings: Some(public(&current)), ..KmsChangeResponse::default() };
-    let next = match consider(&request, &current) {
+    let next = match consider(&request, &current, serving.now_ms()) {
         Ok(next) => next,
         Err(findings) => {
             answer.findings = into_public(findings);
@@ -162,7 +162,11 @@ pub async fn change(
 }
 
 /// The settings to test: the current ones with the request applied.
-fn consider(request: &ChangeRequest, current: &SettingsRecord) -> Result<KeySettings, Vec<Finding>> {
+fn consider(
+    request: &ChangeRequest,
+    current: &SettingsRecord,
+    now_ms: i64,
+) -> Result<KeySettings, Vec<Finding>> {
     let mut findings = Vec::new();
     if request.allow_absent.len() > MAX_ABSENT {
         findings.push(Finding::error(codes::BAD_VALUE, format!("the limit is {MAX_ABSENT} absent members")));
@@ -171,8 +175,8 @@ fn consider(request: &ChangeRequest, current: &SettingsRecord) -> Result<KeySett
         findings.push(changed_meanwhile());
     }
     let next = match &request.change {
-        Some(Edit::Part(change)) => apply(current, change, now_ms()),
-        Some(Edit::Access(access)) => replace_access(current, access, now_ms()),
+        Some(Edit::Part(change)) => apply(current, change, now_ms),
+        Some(Edit::Access(access)) => replace_access(current, access, now_ms),
         None => KeySettings::parse(&public(current), current.changed_ms)
             .map(|same| same.with_access(&access_of(current))),
     };
@@ -194,7 +198,9 @@ async fn request_masters(serving: &Serving, current: &SettingsRecord, next: &Key
     }
     let old = current.cmk();
     let new = next.cmk();
-    if let Err(error) = store::request_masters(&serving.engine, &serving.raft, old, new, now_ms()).await {
+    if let Err(error) =
+        store::request_masters(&serving.engine, &serving.raft, old, new, serving.now_ms()).await
+    {
         tracing::warn!(%error, %old, "can't record that members still depend on the replaced key");
     }
 }

@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn every_revocation_opens_a_new_alert_and_tenants_leave_room_for_others() {
-        let alerts = Alerts::new(1);
+        let alerts = Alerts::new(1, coffer_storage::Clock::system());
         let mut tenants = TenantAlerts::default();
         for id in 1..=300 {
             let before = alerts.open();

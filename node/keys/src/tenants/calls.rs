@@ -10,7 +10,7 @@ use coffer_proto::v1::{
     TestTenantKeyRequest, TestTenantKeyResponse,
 };
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving, now_ms, require};
+use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 use futures::future::join_all;
 use prost::Message;
@@ -51,7 +51,7 @@ pub async fn set_key(
         return Err(Refusal::not_now(why).into());
     }
     let mut new = old.clone();
-    let began_ms = now_ms();
+    let began_ms = serving.now_ms();
     let login = request.login.unwrap_or_default();
     if !request.link_digest.is_empty() {
         check::by_link(&old, &request.link_digest, &login, began_ms)?;
@@ -90,10 +90,11 @@ pub async fn set_key(
         new.former_keys.retain(|former| former.key != new.key && former.key != old.key);
         let was_managed = old.key == MANAGED_KEY;
         new.former_keys.extend(
-            (is_moved && !was_managed).then_some(FormerTenantKey { key: old.key, replaced_ms: now_ms() }),
+            (is_moved && !was_managed)
+                .then_some(FormerTenantKey { key: old.key, replaced_ms: serving.now_ms() }),
         );
         if is_moved && serving.features().has(Feature::TenantLifecycle) {
-            store::begin_cleanup(&mut new, was_managed);
+            store::begin_cleanup(&mut new, was_managed, serving.now_ms());
         }
     }
     if has_new_key {
@@ -212,12 +213,12 @@ pub async fn set_link(
     let (tenant, _) = store::find(serving, &name, deadline).await?;
     // An erased tenant gets its receipt through its link.
     if tenant.erasure.is_none() {
-        store::is_listed(&tenant).then_some(()).ok_or_else(no_tenant)?;
+        store::is_listed(&tenant, serving.now_ms()).then_some(()).ok_or_else(no_tenant)?;
         check::present(&tenant)?;
     }
     let (link_sets_key_until_ms, detail) = match link_digest.len() {
         0 => (0, "its link was ended"),
-        DIGEST_BYTES => (now_ms() + LINK_SETUP_MS, "got a new link, which ends the former one"),
+        DIGEST_BYTES => (serving.now_ms() + LINK_SETUP_MS, "got a new link, which ends the former one"),
         _ => return Err(Refusal::argument("the digest of a link is the SHA-256 of its secret").into()),
     };
     let replace = |tenant: &mut TenantRecord| {
@@ -250,7 +251,7 @@ pub(super) async fn find_listed(
     deadline: &Deadline,
 ) -> Result<(TenantRecord, u64), ServiceError> {
     let found = store::find(serving, name, deadline).await?;
-    if store::is_listed(&found.0) { Ok(found) } else { Err(no_tenant().into()) }
+    if store::is_listed(&found.0, serving.now_ms()) { Ok(found) } else { Err(no_tenant().into()) }
 }
 
 /// Each peer with the result of [`try_key`] there, if it answers.

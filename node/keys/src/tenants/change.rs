@@ -2,7 +2,7 @@
 
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::ChangeTenantRequest;
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, require};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
 use super::calls::LINK_SETUP_MS;
@@ -54,7 +54,7 @@ pub async fn change(
                     Refusal::not_now("the tenant has no link: make one with `coffer tenant link`").into()
                 );
             }
-            tenant.link_sets_key_until_ms = now_ms() + LINK_SETUP_MS;
+            tenant.link_sets_key_until_ms = serving.now_ms() + LINK_SETUP_MS;
         }
         Ok(())
     })

@@ -4,7 +4,7 @@ use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{CreateTenantRequest, Tenant, TenantLogin};
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Deadline, Refusal, RefusalKind, ServiceError, Serving, now_ms, require};
+use coffer_replica::{Deadline, Refusal, RefusalKind, ServiceError, Serving, require};
 use coffer_storage::Feature;
 use coffer_storage::raft::wire::FORMAT;
 
@@ -55,7 +55,7 @@ impl NewTenant {
             id: u64::from_be_bytes(random()?).max(1),
             name,
             databases,
-            created_ms: now_ms(),
+            created_ms: serving.now_ms(),
             key,
             login: Some(login),
             external_id: format!("coffer-{:032x}", u128::from_be_bytes(random()?)),

@@ -10,7 +10,7 @@ use coffer_proto::internal::v1::{ConversionSecret, ConvertDatabase, TenantRecord
 use coffer_proto::v1::TenantState;
 use coffer_replica::scheduler::WorkKind;
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Boxed, ServiceError, Serving, now_ms, propose_system};
+use coffer_replica::{Boxed, PausePoint, ServiceError, Serving, propose_system};
 use coffer_storage::Feature;
 use coffer_verdict::Policy;
 use tokio::task::spawn_blocking;
@@ -50,7 +50,7 @@ async fn maintain_records(keys: &Keys, serving: &Serving) {
             advance_conversion(keys, serving, tenant, *revision).await
         } else if lacks_conversion_secret(serving, tenant) {
             prepare_conversion(serving, tenant).await
-        } else if is_left_by_earlier_release(tenant) && tenant.kept_until_ms <= now_ms() {
+        } else if is_left_by_earlier_release(tenant) && tenant.kept_until_ms <= serving.now_ms() {
             store::delete(serving, &tenant.name, *revision).await
         } else {
             continue;
@@ -124,7 +124,7 @@ async fn advance_conversion(
     } else if !is_prepared(serving, tenant) {
         prepare_conversion(serving, tenant).await?;
     } else if all_are(&[TenantState::Open]) {
-        let done = TenantRecord { is_converting: false, converted_ms: now_ms(), ..tenant.clone() };
+        let done = TenantRecord { is_converting: false, converted_ms: serving.now_ms(), ..tenant.clone() };
         store::put(serving, &done, Expect::Revision(revision)).await?;
         store::audit(keys, &tenant.name, "no member can read its earlier databases without its key any more");
         return Ok(());
@@ -133,11 +133,13 @@ async fn advance_conversion(
     let Some((tenant, _)) = records.named(&tenant.name).filter(|(now, _)| is_prepared(serving, now)) else {
         return Ok(());
     };
+    serving.reach(PausePoint::ConversionPrepared).await;
     for (name, id) in serving.engine.tenants().unconverted(tenant) {
         let conversion = ConvertDatabase { name, database_id: id.0, tenant_id: tenant.id, time_ms: 0 };
         coffer_replica::check(
             propose_system(serving, Action::ConvertDatabase(conversion), store::RAFT_LIMIT).await?,
         )?;
+        serving.reach(PausePoint::DatabaseConverted).await;
     }
     Ok(())
 }

@@ -7,7 +7,6 @@ use coffer_keyring::kms::{KeyName, KmsError};
 use coffer_keyring::{MemberId, TenantId, TenantKey, WrappedTenantKey};
 use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::{SettingsRecord, TenantRecord};
-use coffer_replica::now_ms;
 
 use crate::Keys;
 use crate::cmk::{EncryptionSection, services};
@@ -112,7 +111,7 @@ impl TenantService {
         let key = present.map_or_else(|| TenantKey::generate(TenantId(tenant.id)), TenantKey::rotated);
         let key = key.map_err(|error| KmsError::misconfigured("NoRandomness", error.to_string()))?;
         self.wrap(tenant, key).await?;
-        tenant.key_created_ms = now_ms();
+        tenant.key_created_ms = self.member.now_ms();
         Ok(())
     }
 

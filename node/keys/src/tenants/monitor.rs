@@ -11,8 +11,8 @@ use coffer_keyring::health::{PROBE_LIMIT, Verdict};
 use coffer_keyring::kms::KmsError;
 use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
+use coffer_replica::Serving;
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Serving, now_ms};
 use coffer_verdict::{Policy, TenantAccessState, TenantMachine};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -220,7 +220,8 @@ impl Monitor {
     fn start_rewrap(&mut self, record: &TenantRecord, revision: u64) {
         self.rewrapping.try_join_next();
         // Each rewrap causes a probe, so a service that names a new version every time could otherwise flood the log.
-        let is_due = Duration::from_millis(now_ms().abs_diff(record.rewrapped_ms)) >= self.policy.interval;
+        let is_due = Duration::from_millis(self.serving.now_ms().abs_diff(record.rewrapped_ms))
+            >= self.policy.interval;
         if !is_due || !self.rewrapping.is_empty() || !self.serving.with_view(|raft| raft.leads()) {
             return;
         }
@@ -303,7 +304,7 @@ impl Monitor {
         let mut status = self.tenant.status.lock();
         status.problem = problem;
         status.denied_version = denied_version;
-        status.probed_ms = now_ms();
+        status.probed_ms = self.serving.now_ms();
         self.request_review();
     }
 

@@ -8,7 +8,7 @@ use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DropDatabase, TenantRecord};
 use coffer_proto::v1::{RemoveTenantRequest, RemoveTenantResponse};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, propose_system};
+use coffer_replica::{Deadline, PausePoint, Refusal, ServiceError, Serving, propose_system};
 use coffer_storage::{Feature, TenantRecords};
 use tokio::time::Instant;
 
@@ -43,7 +43,7 @@ pub async fn remove(
         true => drop_databases(serving, &tenant).await?,
         false => (tenant, Vec::new()),
     };
-    let refused_until_ms = if tenant.kept_until_ms > now_ms() { tenant.kept_until_ms } else { 0 };
+    let refused_until_ms = if tenant.kept_until_ms > serving.now_ms() { tenant.kept_until_ms } else { 0 };
     if serving.features().has(Feature::TenantLifecycle) {
         store::edit(serving, &tenant, |tenant| {
             mark_removed(serving, tenant);
@@ -75,7 +75,8 @@ pub async fn drop_databases(
     let even_if_locked = tenants.status(TenantId(tenant.id)).locked > 0;
     let close = |tenant: &mut TenantRecord| {
         tenant.is_removed = true;
-        tenant.kept_until_ms = if even_if_locked { now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
+        tenant.kept_until_ms =
+            if even_if_locked { serving.now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
         Ok(())
     };
     let (mut tenant, _) = store::edit(serving, tenant, close).await?;
@@ -103,6 +104,7 @@ pub async fn drop_databases(
         };
         coffer_replica::check(propose_system(serving, Action::DropDatabase(drop), store::RAFT_LIMIT).await?)?;
         dropped.push(name);
+        serving.reach(PausePoint::TenantDatabaseDropped).await;
     }
     Ok((tenant, dropped))
 }
@@ -114,7 +116,7 @@ pub fn mark_removed(serving: &Serving, tenant: &mut TenantRecord) {
     }
     note_last_state(serving, tenant);
     tenant.is_removed = true;
-    tenant.removed_ms = now_ms();
+    tenant.removed_ms = serving.now_ms();
     tenant.is_converting = false;
     tenant.is_returning = false;
     forget_unconverted(serving, tenant);

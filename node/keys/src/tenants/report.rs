@@ -11,7 +11,7 @@ use coffer_proto::internal::v1::{
 };
 use coffer_proto::message;
 use coffer_proto::v1::{Tenant, TenantMemberUsage, TenantOnMember, TenantState};
-use coffer_replica::{PeerCall, Refusal, RefusalKind, ServiceError, Serving, now_ms};
+use coffer_replica::{PeerCall, Refusal, RefusalKind, ServiceError, Serving};
 use coffer_storage::TenantStatus;
 use futures::future::join_all;
 
@@ -60,7 +60,7 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
         usage_since_ms: *keys
             .tenants
             .started_ms
-            .get_or_init(|| now_ms() - keys.member.uptime().as_millis() as i64),
+            .get_or_init(|| serving.now_ms() - keys.member.uptime().as_millis() as i64),
     }
 }
 
@@ -114,7 +114,7 @@ fn last_seen_revoked(keys: &Keys) -> impl Iterator<Item = TenantReport> {
 /// There is none of this name.
 pub async fn list(keys: &Keys, serving: &Serving, name: &str) -> Result<Vec<Tenant>, ServiceError> {
     let records = store::read(serving)?;
-    let is_listed = |one: &&(TenantRecord, u64)| store::is_listed(&one.0);
+    let is_listed = |one: &&(TenantRecord, u64)| store::is_listed(&one.0, serving.now_ms());
     let wanted: Vec<_> = match name {
         "" => records.all().filter(is_listed).collect(),
         _ => vec![records.named(name).filter(is_listed).ok_or_else(no_tenant)?],
@@ -257,7 +257,7 @@ pub(super) fn of_member(
 ) -> TenantReport {
     let state = status.state();
     let mut seen = tenant.status.lock();
-    let (_, since_ms) = seen.shown.filter(|(shown, _)| *shown == state).unwrap_or((state, now_ms()));
+    let (_, since_ms) = seen.shown.filter(|(shown, _)| *shown == state).unwrap_or((state, serving.now_ms()));
     seen.shown = Some((state, since_ms));
     let is_short_of_space = || {
         let disk = rustix::fs::statvfs(serving.engine.databases().data_dir());

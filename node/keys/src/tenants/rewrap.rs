@@ -5,7 +5,7 @@
 use coffer_keyring::kms::KmsError;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::system_records::Expect;
-use coffer_replica::{ServiceError, Serving, now_ms};
+use coffer_replica::{ServiceError, Serving};
 
 use super::login::TenantService;
 use super::store;
@@ -80,7 +80,7 @@ async fn rewrapped(keys: &Keys, tenant: &TenantRecord) -> Result<Option<TenantRe
         return Err(error);
     }
     let Some(key) = probe.key.filter(|_| probe.is_stale) else { return Ok(None) };
-    let mut tenant = TenantRecord { rewrapped_ms: now_ms(), ..tenant.clone() };
+    let mut tenant = TenantRecord { rewrapped_ms: keys.member.now_ms(), ..tenant.clone() };
     service.wrap(&mut tenant, key).await?;
     Ok(Some(tenant))
 }

@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::{CleanupRecord, TenantRecord};
 use coffer_proto::message;
 use coffer_proto::v1::TenantCleanup;
 use coffer_replica::system_records::{self, Expect, PutError};
-use coffer_replica::{Deadline, ServiceError, Serving, linearize, now_ms, refuse_unless_leader};
+use coffer_replica::{Deadline, PausePoint, ServiceError, Serving, linearize, refuse_unless_leader};
 use coffer_storage::{Feature, SystemKind, TenantRecords};
 use prost::Message;
 
@@ -76,7 +76,9 @@ async fn send(
     }
     let kind = SystemKind::Tenant.number();
     let value = tenant.encode_to_vec();
-    system_records::put(&serving.raft, kind, &tenant.name, expect, value, RAFT_LIMIT).await
+    let revision = system_records::put(&serving.raft, kind, &tenant.name, expect, value, RAFT_LIMIT).await?;
+    serving.reach(PausePoint::TenantRecordStored).await;
+    Ok(revision)
 }
 
 /// Changes the present record of `tenant` by compare-and-set. Returns the result, and whether anything has changed.
@@ -139,15 +141,15 @@ pub fn is_erased(tenant: &TenantRecord) -> bool {
 }
 
 /// Whether `ListTenants` and the other calls of its service know a tenant.
-pub(super) fn is_listed(tenant: &TenantRecord) -> bool {
-    tenant.removed_ms == 0 || tenant.kept_until_ms > now_ms()
+pub(super) fn is_listed(tenant: &TenantRecord, now_ms: i64) -> bool {
+    tenant.removed_ms == 0 || tenant.kept_until_ms > now_ms
 }
 
 /// Notes that a change of the record leaves former keys behind, which the leader then has destroyed. An unfinished cleanup starts over.
-pub fn begin_cleanup(tenant: &mut TenantRecord, replaces_managed_key: bool) {
+pub fn begin_cleanup(tenant: &mut TenantRecord, replaces_managed_key: bool, now_ms: i64) {
     let has_managed_key = replaces_managed_key
         || progress(tenant).is_some_and(|earlier| earlier.has_managed_key && !is_complete(earlier));
-    let progress = Some(message!(TenantCleanup { began_ms: now_ms(), has_managed_key }));
+    let progress = Some(message!(TenantCleanup { began_ms: now_ms, has_managed_key }));
     tenant.cleanup = Some(CleanupRecord { progress, ..CleanupRecord::default() });
 }
 

@@ -14,7 +14,7 @@ use crate::member::Serving;
 use crate::proposal_queue::Queued;
 use crate::propose::skips_events;
 use crate::submission::{applied, sequenced};
-use crate::time::{Deadline, now_ms};
+use crate::time::Deadline;
 
 impl Serving {
     /// Proposes a switch, and waits until it is applied. Writes to its databases wait meanwhile.
@@ -35,7 +35,7 @@ impl Serving {
             let command = Command {
                 format: FORMAT,
                 feature: self.features().version(),
-                now_ms: now_ms(),
+                now_ms: self.engine.now_ms(),
                 seed: rand::random(),
                 skips_events: skips_events(self),
                 ..Command::default()

@@ -25,7 +25,6 @@ use super::append_check::AppendCheck;
 use super::convert;
 use super::service::stopped;
 use crate::member::{Member, Serving};
-use crate::time::now_ms;
 
 /// What the two ends of one stream have in common.
 struct Shared {
@@ -95,7 +94,7 @@ fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item
                         let answer = heartbeat(&member, &raft, first).await;
                         let goes_on = matches!(answer, Ok(Ok(_)));
                         if goes_on {
-                            member.freshness().committed(committed, now_ms());
+                            member.freshness().committed(committed, member.now_ms());
                         }
                         return Some((answer, if goes_on { Phase::Heartbeats(input) } else { Phase::Over }));
                     }

@@ -257,14 +257,16 @@ async fn a_removed_member_is_refused_without_a_leader_and_after_a_restart() {
     }
     drop(log);
     assert!(passes(&secured, 3, &removed, "Raft/Vote").await);
-    secured.set.stop_process(3).await;
+    secured.set.kill(3);
     let leader = secured.set.leader().await;
     leader.raft().change_membership(ChangeMembers::RemoveNodes([3].into()), false).await.unwrap();
     secured.set.applied_everywhere(leader.last_index()).await;
 
-    secured.set.stop_process(2).await;
-    let address = secured.set.stop_process(1).await;
-    secured.set.restart_process(1, &address).await;
+    secured.set.kill(2);
+    secured.set.kill(1);
+    // Without a majority the member can't finish its boot, but it refuses the removed member from the moment that its log is open.
+    let restarted = secured.set.launch(1).await;
+    crate::tests::until("the open log", || async { restarted.member.log().is_some() }).await;
     assert!(!passes(&secured, 3, &removed, "Raft/Vote").await);
     let unknown = member_tls(&secured.set, &secured.authority, 4);
     assert!(passes(&secured, 4, &unknown, "Members/TellDenied").await, "it may have joined meanwhile");

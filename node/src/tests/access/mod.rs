@@ -53,8 +53,6 @@ impl Secured {
             };
             set.access.insert(id, settings);
         }
-        // Members verify each other under the customer key.
-        set.keyed = true;
         set.elect(members).await;
         Self { set, authority, certs }
     }
@@ -65,7 +63,7 @@ impl Secured {
         let [with_key, without] = [(); 2].map(|()| MemberTls::load(files.clone()).unwrap());
         let settings = AccessSettings { tls: Some(with_key.clone()), ..self.set.access[&1].clone() };
         self.set.access.insert(id, settings);
-        let node = BasicNode::new(&self.set.add_process(id).await.address);
+        let node = BasicNode::new(&self.set.start_member(id).await.address);
         let leader = self.set.leader().await;
         leader.raft().add_learner(id, node, false).await.unwrap();
         self.set.applied_everywhere(leader.last_index()).await;

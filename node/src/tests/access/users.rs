@@ -62,7 +62,7 @@ async fn a_follower_applies_revocations_and_stops_reading_when_it_is_out_of_touc
     ada.ok(count.clone()).await;
     let alone = follower.id;
     for id in (1..=3).filter(|id| *id != alone) {
-        secured.set.stop_process(id).await;
+        secured.set.kill(id);
     }
     let refused = async {
         while !ada.run(count.clone()).await.to_string().contains("out of touch") {

@@ -154,7 +154,7 @@ async fn listed_collations_can_be_restored_and_survive_out() {
 async fn writes_with_a_collation_are_refused_while_a_member_is_older() {
     let mut set = ReplicaSet::start().await;
     let older = set.follower().await.id;
-    set.stop_process(older).await;
+    set.kill(older);
     let leader = set.leader().await;
     let commands = Commands::of(leader);
     commands.ok(doc! { "insert": "rows", "documents": [{ "s": "a" }] }).await;

@@ -32,7 +32,7 @@ async fn a_number_of_members_is_waited_for_or_said_to_be_missing() {
     assert_eq!(code(&insert(&commands, 3, asked(doc! { "w": 50 })).await), Some(100));
 
     let away = set.members.iter().map(|member| member.id).find(|id| *id != leader).unwrap();
-    let address = set.stop_process(away).await;
+    set.kill(away);
     for (id, w) in [(4, doc! { "w": "majority" }), (5, doc! { "w": 2 }), (6, doc! { "w": 0 })] {
         assert_eq!(code(&insert(&commands, id, asked(w)).await), None);
     }
@@ -74,7 +74,7 @@ async fn a_number_of_members_is_waited_for_or_said_to_be_missing() {
         let concern = asked(doc! { "w": 3 });
         async move { insert(&commands, 9, concern).await }
     });
-    set.restart_process(away, &address).await;
+    set.start_member(away).await;
     assert_eq!(code(&waiting.await.unwrap()), None);
     set.stop().await;
 }

@@ -69,7 +69,7 @@ async fn a_leader_without_a_majority_stops_being_primary_and_ends_its_writes() {
     let mut wire = Wire::open(&set.member(leader).address).await;
     wire.ok(insert(1)).await;
     for id in (1..=3).filter(|id| *id != leader) {
-        set.stop_process(id).await;
+        set.kill(id);
     }
     assert!(matches!(wire.code(insert(2)).await, 11602 | 10107));
     let hello = wire.ok(doc! { "hello": 1 }).await;
@@ -109,7 +109,7 @@ async fn followers_serve_reads_that_prefer_them_once_they_have_the_sessions_writ
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_index_is_complete_at_the_time_of_its_reply() {
-    let set = ReplicaSet::start_working().await;
+    let set = ReplicaSet::start_with_multi_region_key().await;
     let mut wire = Wire::open(&set.leader().await.address).await;
     // More than one step of a build.
     wire.ok(doc! { "insert": "rows", "documents": vec![doc! { "n": 1 }; 10_000] }).await;
@@ -151,7 +151,7 @@ async fn a_batch_that_has_seen_its_database_dropped_has_no_earlier_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_outside_the_set_offers_nothing() {
     let mut set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
-    let mut wire = Wire::open(&set.add_process(2).await.address).await;
+    let mut wire = Wire::open(&set.start_member(2).await.address).await;
     let hello = wire.ok(doc! { "isMaster": 1, "compression": ["lz4", "zstd"], "somethingNew": 1 }).await;
     assert!(hello.get_bool("isreplicaset").unwrap() && !hello.contains_key("setName"), "{hello}");
     assert_eq!(hello.get("compression"), Some(&bson!(["zstd"])));

@@ -60,7 +60,8 @@ pub struct Streams {
 
 impl Streams {
     pub(super) fn new(databases: Arc<Databases>, system: Arc<SystemRecords>) -> Self {
-        Self { databases, system, signals: Signals::new() }
+        let signals = Signals::new(databases.options().clock.now_ms());
+        Self { databases, system, signals }
     }
 
     pub(super) fn databases(&self) -> &Databases {
@@ -74,7 +75,7 @@ impl Streams {
 
     /// Wakes all readers after a snapshot, in which anything may have changed.
     pub(crate) fn announce_all(&self, index: u64) {
-        self.signals.announce_all(index);
+        self.signals.announce_all(index, self.databases.options().clock.now_ms());
     }
 }
 

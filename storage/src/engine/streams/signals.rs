@@ -9,7 +9,6 @@ use std::{
     sync::Arc,
 };
 
-use bson::DateTime;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, Events};
 use parking_lot::{Mutex, MutexGuard};
@@ -158,8 +157,8 @@ impl Touched {
 }
 
 impl Signals {
-    pub fn new() -> Self {
-        Self(Arc::new(Mutex::new(Table { signals: BTreeMap::new(), announced: 0, unrecorded_ms: now_ms() })))
+    pub fn new(now_ms: i64) -> Self {
+        Self(Arc::new(Mutex::new(Table { signals: BTreeMap::new(), announced: 0, unrecorded_ms: now_ms })))
     }
 
     /// Announces the entries up to `index`.
@@ -167,7 +166,7 @@ impl Signals {
         let mut table = self.table();
         table.announced = index;
         if touched.has_unrecorded {
-            table.unrecorded_ms = now_ms();
+            table.unrecorded_ms = databases.options().clock.now_ms();
         }
         if table.signals.is_empty() {
             return;
@@ -199,9 +198,9 @@ impl Signals {
     }
 
     /// Announces a snapshot, in which anything may have changed.
-    pub fn announce_all(&self, index: u64) {
+    pub fn announce_all(&self, index: u64, now_ms: i64) {
         let mut table = self.table();
-        (table.announced, table.unrecorded_ms) = (index, now_ms());
+        (table.announced, table.unrecorded_ms) = (index, now_ms);
         table.signals.values().for_each(|signal| signal.send_modify(|signal| signal.last = index));
     }
 
@@ -270,8 +269,4 @@ impl Drop for Watcher {
             table.signals.remove(&self.key);
         }
     }
-}
-
-fn now_ms() -> i64 {
-    DateTime::now().timestamp_millis()
 }

@@ -1,0 +1,179 @@
+//! Runs the background work of a serving member, and shuts the member down in order.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::time::Duration;
+
+use coffer_commands::monitor;
+use coffer_keys::{audit, inventory, rotation, settings};
+use coffer_proto::help::HelpCode;
+use coffer_replica::help::hint;
+use coffer_replica::{HandOverError, Ineligible, MemberState, hand_over, raft_failed};
+use tokio::time::{Instant, timeout_at};
+
+use super::start::StartedMember;
+use super::{AUDIT_CLOSE, Ended, StopRequest, drain, stop_requested};
+use crate::announce::{announce_stopping, report_leadership};
+use crate::boot::Running;
+use crate::concerns::monitor_set;
+use crate::exit::Exit;
+use crate::{capacity, leader};
+
+/// How long a member whose access was revoked looks for a successor. An available one takes over within milliseconds;
+/// but usually the others are denied too, and the shutdown must not be delayed.
+const REVOKED_HANDOVER: Duration = Duration::from_secs(1);
+
+/// How long calls may continue after a storage failure: long enough to return an error.
+const FAILED_DRAIN: Duration = Duration::from_millis(200);
+
+/// Why a serving member stops.
+enum End {
+    /// The operator has asked for the stop.
+    Asked,
+    /// Encryption is being turned on or off, which only the next start can carry out.
+    Restart,
+    /// A locked tenant's key is still in memory, and only the end of the process removes the key.
+    KeyLingers(String),
+    /// Access to the customer key was revoked.
+    Revoked(String),
+    /// The log, a database, Raft or the server has failed.
+    Failed(String),
+}
+
+/// Serves until there is a reason to end, and then transfers leadership, finishes running calls and closes the storage.
+///
+/// `revocation` returns when access to the customer key was revoked.
+pub(super) async fn serve(
+    started: StartedMember<'_>,
+    running: Running,
+    revocation: Pin<&mut impl Future<Output = String>>,
+    stop: &mut StopRequest,
+) -> Ended {
+    // The rest of `started`, with the lock of the data directory, lives until this function returns.
+    let StartedMember { config, ref host, ref rotator, ref backups, mut server, .. } = started;
+    let Running { raft, engine, log, checkpointer } = running;
+    let keys = &rotator.keys;
+    let member = &rotator.member;
+    let commands = &backups.commands;
+    audit::serve(member, &keys.audit);
+    tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
+    let end = tokio::select! {
+        never = monitor_set(member, &raft, &config.cluster) => match never {},
+        never = report_leadership(&raft) => match never {},
+        never = capacity::watch(keys) => match never {},
+        never = rotation::complete_rotations(rotator) => match never {},
+        never = leader::lead(commands, rotator, backups, &config.storage, config.health.policy()) => match never {},
+        never = monitor::work(&commands.monitor) => match never {},
+        never = coffer_commands::tenants::end_work_of_locked(commands) => match never {},
+        never = coffer_keys::tenants::keep_healthy(keys, config.storage.scrub_policy()) => match never {},
+        never = coffer_backup::work(backups) => match never {},
+        () = stop_requested(stop) => End::Asked,
+        () = rotator.restart_asked() => End::Restart,
+        reason = revocation => End::Revoked(reason),
+        reason = coffer_keys::tenants::supervise(keys, config.health.policy()) => End::KeyLingers(reason),
+        reason = log_failed(log.failed()) => End::Failed(format!("the Raft log: {reason}")),
+        reason = raft_failed(&raft) => End::Failed(format!("Raft: {reason}")),
+        ended = &mut server => End::Failed(format!("the server ended: {ended:?}")),
+    };
+    let exit = match &end {
+        End::Asked | End::Restart => Exit::Stopped,
+        End::KeyLingers(reason) => {
+            tracing::error!(%reason, help = hint(Some(HelpCode::TenantStuck)), "this member restarts");
+            // The restart closes nothing first: whatever holds the key, such as a disk that hangs, would hold up the closing too.
+            let error = host.process.restart();
+            tracing::error!(%error, "can't restart this program: restart it manually");
+            Exit::Storage
+        }
+        End::Revoked(reason) => {
+            tracing::error!(%reason, help = hint(Exit::Revoked.help_code()), "this member shuts down");
+            inventory::report(keys);
+            Exit::Revoked
+        }
+        End::Failed(reason) => {
+            tracing::error!(%reason, help = hint(Exit::Storage.help_code()), "this member shuts down");
+            Exit::Storage
+        }
+    };
+    let restart = matches!(end, End::Restart);
+    host.process.end_after(config.stop.longest(), exit, restart);
+    let reason = match end {
+        End::Failed(reason) | End::KeyLingers(reason) => {
+            // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.
+            keys.enter(MemberState::Stopping, reason);
+            member.drain();
+            drain(server, Instant::now() + FAILED_DRAIN).await;
+            keys.audit.close(AUDIT_CLOSE).await;
+            return Ended::now(exit, config);
+        }
+        End::Asked => "stopping on request".to_owned(),
+        End::Restart => "restarting to rebuild the data".to_owned(),
+        End::Revoked(reason) => reason,
+    };
+    // First transfer leadership, while this member still answers its peers. This is part of the drain time: calls
+    // continue meanwhile, and the minute from revocation to shutdown has no time for both.
+    let drained = Instant::now() + config.stop.drain_timeout.0;
+    let mut handover = config.stop.handover_timeout.min(config.stop.drain_timeout).0;
+    if exit == Exit::Revoked {
+        handover = handover.min(REVOKED_HANDOVER);
+    }
+    // Other members may be shutting down too. A stopping member starts no election, and is not chosen as the successor.
+    raft.runtime_config().elect(false);
+    announce_stopping(member, &log).await;
+    match hand_over(&raft, None, &Ineligible::known(&engine, &log), handover).await {
+        Ok(leader) => tracing::info!(leader, "transferred leadership"),
+        Err(HandOverError::NotLeader(_)) => {}
+        Err(HandOverError::AllStopping) => {
+            tracing::info!("all other members are stopping too, so leadership is not transferred");
+            // Calls that wait for a majority can't succeed any more. Stopping Raft fails them now, instead of at the drain's deadline.
+            drop(timeout_at(drained, raft.shutdown()).await);
+        }
+        Err(error) => tracing::warn!(%error, "stopping without a leadership transfer"),
+    }
+    keys.enter(MemberState::Stopping, reason);
+    member.drain();
+    drain(server, drained).await;
+    // This deadline covers the closing below, and the blocking tasks that the runtime waits for afterwards.
+    let closed = Instant::now() + config.stop.close_timeout.0;
+    let close = async {
+        checkpointer.stop().await;
+        if exit == Exit::Stopped {
+            // The last checkpoint gets half of the time, and closing the rest. A member whose key was revoked skips the checkpoint.
+            let until = (Instant::now() + config.stop.close_timeout.0 / 2).into_std();
+            let engine = engine.clone();
+            match tokio::task::spawn_blocking(move || engine.databases().last_checkpoint(until)).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(error)) => {
+                    tracing::warn!(%error, "the last checkpoint failed; the next start replays the log")
+                }
+                Err(error) => tracing::warn!(%error, "the task of the last checkpoint failed"),
+            }
+        }
+        if let Err(error) = raft.shutdown().await {
+            tracing::warn!(%error, "Raft did not stop cleanly");
+        }
+        drop(raft);
+        let closed = tokio::task::spawn_blocking(move || {
+            engine.databases().close();
+            log.close()
+        });
+        match closed.await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "the log did not close cleanly"),
+            Err(error) => tracing::warn!(%error, "the task that closes the storage failed"),
+        }
+    };
+    if timeout_at(closed, close).await.is_err() {
+        tracing::warn!("storage did not close in time; no data is lost, because the log contains all writes");
+    }
+    keys.audit.close(closed.saturating_duration_since(Instant::now()).max(AUDIT_CLOSE)).await;
+    Ended { exit, by: closed, restart }
+}
+
+/// Returns the reason when the Raft log has failed.
+async fn log_failed(mut failed: tokio::sync::watch::Receiver<Option<String>>) -> String {
+    let reason = match failed.wait_for(Option::is_some).await {
+        Ok(reason) => reason.clone(),
+        Err(_) => None,
+    };
+    reason.unwrap_or_else(|| "its writer is gone".to_owned())
+}

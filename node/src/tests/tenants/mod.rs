@@ -1,0 +1,134 @@
+//! The leader's work for tenants, with the leader stopped at exact steps.
+
+mod backup_contents;
+mod conversion;
+mod erasure;
+mod restore;
+
+use std::fmt::Debug;
+
+use bson::{Document, doc};
+use coffer_client::tenants::TenantDetails;
+use coffer_client::{Client, InsertManyOptions};
+use coffer_proto::v1::{BackupStore, SetBackupsRequest};
+use coffer_replica::{PausePoint, Span};
+use tokio::time::{Instant, sleep};
+
+use self::backup_contents::BackupContents;
+use super::{POLL_INTERVAL, ReplicaSet, TIMEOUT, limits};
+
+/// Three members that replace a killed leader quickly, with backups in a directory.
+///
+/// A busy machine can cause additional elections with these times. So the tests here call only through the driver, and retry what the driver
+/// doesn't retry.
+async fn start_with_backups() -> (ReplicaSet, Client) {
+    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    set.config.raft.election_timeout = Span::millis(1200);
+    set.config.health.interval = Span::millis(500);
+    set.config.health.confirm = Span::millis(200);
+    set.elect(3).await;
+    let client = set.client();
+    std::fs::create_dir(set.folder().join("store")).unwrap();
+    let store =
+        BackupStore { url: set.folder().join("store").display().to_string(), ..BackupStore::default() };
+    let request = SetBackupsRequest { store: Some(store), ..SetBackupsRequest::default() };
+    eventually(async || client.backups().set(request.clone()).await).await;
+    eventually(async || match client.backups().show().await {
+        Ok(status) if status.newest.is_some() && status.job.is_none() => Ok(()),
+        other => Err(other),
+    })
+    .await;
+    (set, client)
+}
+
+/// Retries `attempt` until it succeeds.
+async fn eventually<T, E: Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
+    let deadline = Instant::now() + 2 * TIMEOUT;
+    loop {
+        match attempt().await {
+            Ok(value) => return value,
+            Err(error) => assert!(Instant::now() < deadline, "waited in vain: {error:?}"),
+        }
+        sleep(5 * POLL_INTERVAL).await;
+    }
+}
+
+/// Lets the first write to a database `NAME_...` create the tenant NAME.
+async fn set_rule(client: &Client) {
+    eventually(async || client.tenants().set_rule("{tenant}_*").await).await;
+}
+
+async fn insert(client: &Client, database: &str, documents: Vec<Document>) {
+    client
+        .database(database)
+        .collection("c")
+        .insert_many(documents, InsertManyOptions::default())
+        .await
+        .unwrap();
+}
+
+async fn count(client: &Client, database: &str) -> coffer_client::Result<i32> {
+    Ok(client.database(database).run_command(&doc! { "count": "c" }).await?.get_i32("n").unwrap())
+}
+
+/// Ships the log, and returns the index up to which the backups can restore.
+async fn ship_log(client: &Client) -> u64 {
+    eventually(async || client.backups().ship_log().await).await.shipped_index
+}
+
+/// Whether the tenant exists and `condition` holds for its details.
+async fn holds(client: &Client, name: &str, condition: impl Fn(&TenantDetails) -> bool) -> bool {
+    client.tenants().describe(name).await.is_ok_and(|found| condition(&found.tenants[0]))
+}
+
+async fn until_details(
+    client: &Client,
+    name: &str,
+    condition: impl Fn(&TenantDetails) -> bool,
+) -> TenantDetails {
+    eventually(async || {
+        match client.tenants().describe(name).await.map(|mut found| found.tenants.remove(0)) {
+            Ok(details) if condition(&details) => Ok(details),
+            other => Err(other),
+        }
+    })
+    .await
+}
+
+/// Reads the store of backups with every key that works now. The leader may delete an object meanwhile, and then the read starts over.
+async fn read_backups(set: &ReplicaSet) -> BackupContents {
+    let store = set.folder().join("store");
+    eventually(async || BackupContents::read(&set.config.encryption.local_dir, set.cmk(), &store).await).await
+}
+
+/// Gives the leader the `order`, and stops the leader when it has passed the `points` `passes` times and reaches one of them again.
+///
+/// Returns the id of the stopped member, or `None` if the work `is_over` before that.
+async fn pause_leader<T>(
+    set: &ReplicaSet,
+    (points, passes): (&[PausePoint], usize),
+    order: impl AsyncFn() -> coffer_client::Result<T>,
+    is_over: impl AsyncFn() -> bool,
+) -> Option<u64> {
+    set.pause_points.pause_at(points, passes);
+    // The order's own call can be what stops at a point, so the answer may never come.
+    let give_order = async {
+        eventually(order).await;
+        std::future::pending().await
+    };
+    let paused = tokio::select! {
+        paused = set.until_paused(is_over) => paused,
+        never = give_order => never,
+    };
+    if paused.is_none() {
+        set.pause_points.resume();
+    }
+    paused.map(|(member, _)| member)
+}
+
+/// Kills the member that waits at a pause point, and starts the member again.
+async fn kill_and_restart(set: &mut ReplicaSet, paused: u64) {
+    set.kill(paused);
+    set.pause_points.resume();
+    set.start_member(paused).await;
+}
