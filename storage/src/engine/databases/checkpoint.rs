@@ -1,7 +1,11 @@
-//! Flushes databases: to record how far they are, and to close those that are idle or locked.
+//! Flushes databases: for checkpoints, to free memory, and to close databases that are idle or locked.
 //!
-//! A flush can take seconds, and there can be thousands. So databases are flushed first, and the lock of the structure is taken
-//! only afterwards, for those that have changed hands meanwhile. Otherwise a drop would wait for it, and all entries behind the drop.
+//! A *checkpoint* records that the effects of all entries up to some index are in files, so that the log can be purged
+//! up to there, and recovery can start there.
+//!
+//! A flush can take seconds, and there can be thousands of databases. So a checkpoint flushes them before it takes the
+//! structure lock. Under the lock, it flushes only those that were opened or have had a backlog meanwhile. Otherwise a
+//! drop, which needs that lock inside apply, would wait for all the flushes, and so would every entry behind the drop.
 
 use std::{
     cmp::Reverse,
@@ -21,18 +25,22 @@ use crate::{
     raft_types::wire,
 };
 
-/// Number of idle checks, one a minute, after which a database is closed.
+/// A database is closed when it has been unused for more than this many idle checks, which run once a minute.
 const IDLE_CHECKS: u32 = 5;
 
-/// The same while too many are open, and how many are closed at a time then.
+/// While too many databases are open, one may be closed when it has been unused for more than this many calls of
+/// `close_beyond`.
 const CROWDED_CHECKS: u32 = 2;
+/// The most databases that one call of `close_beyond` closes.
 const CLOSED_AT_ONCE: usize = 256;
 
-/// The instances that a checkpoint has flushed before it took the lock of the structure.
+/// The instances that a checkpoint has flushed before it took the structure lock. The references are weak, so that they
+/// don't keep an instance from being closed.
 type Flushed = HashMap<DatabaseId, Weak<DatabaseInstance>>;
 
 impl Databases {
-    /// Everything up to this index is in database files; 0 before the first checkpoint.
+    /// The log index of the last checkpoint: the effects of all entries up to it are in files. 0 before the first
+    /// checkpoint.
     pub fn checkpoint_index(&self) -> u64 {
         self.checkpoint.load(Ordering::Acquire)
     }
@@ -41,8 +49,11 @@ impl Databases {
         self.checkpoint.store(index, Ordering::Release);
     }
 
-    /// Flushes every database with unflushed writes, and records the id that was applied at the start. Returns whether
-    /// there was anything to record. Blocks.
+    /// Takes a checkpoint: flushes every database with unflushed writes, makes the backlogs durable, and records the
+    /// entry that was applied when the call began. Blocks.
+    ///
+    /// Returns false if nothing was recorded: no entry is applied yet, the databases are closed, or a later checkpoint
+    /// exists.
     ///
     /// # Errors
     /// The disk fails: the member must stop.
@@ -50,23 +61,28 @@ impl Databases {
         self.checkpoint_unless(|| false)
     }
 
-    /// Whether the disk can take all unflushed writes. A flush that finds no space would end the member.
+    /// Whether the disk has room for all unflushed writes. Check this before flushing, because a flush that finds no
+    /// space stops the member.
     pub(crate) fn has_room_for_flush(&self) -> bool {
         self.space.free() >= self.opener.write_buffer_usage() as u64
     }
 
-    /// Asks for a checkpoint soon. After a copy or a restart, thousands of tenants can ask at once.
+    /// Asks the checkpointer for a checkpoint soon. Requests share one checkpoint, because thousands of tenants can ask
+    /// at once after a copy or a restart.
     pub(in crate::engine) fn request_checkpoint(&self) {
         self.wants_checkpoint.store(true, Ordering::Release);
     }
 
-    /// Whether a checkpoint was requested since the last call.
+    /// Returns whether a checkpoint was requested since the last call, and clears the request.
     pub(crate) fn take_checkpoint_request(&self) -> bool {
         self.wants_checkpoint.swap(false, Ordering::AcqRel)
     }
 
-    /// A checkpoint during shutdown, so that the next start need not replay flushed entries. Returns false if there was
-    /// nothing to record or `until` passed first, which loses nothing. Blocks until then, plus one flush.
+    /// Takes a checkpoint during shutdown, so that the next start has fewer entries to replay. Blocks at most until
+    /// `until`, plus the flushes that are running then.
+    ///
+    /// Returns false if there was nothing to record, or if `until` passed first. That loses nothing, because the log
+    /// has all writes.
     ///
     /// # Errors
     /// The disk fails.
@@ -74,9 +90,12 @@ impl Databases {
         self.checkpoint_unless(|| Instant::now() >= until)
     }
 
-    /// A checkpoint that is given up once `is_over`, which is asked before each flush.
+    /// Takes a checkpoint, but gives up and returns false once `is_over` returns true. `is_over` is called before each
+    /// flush.
     pub(crate) fn checkpoint_unless(&self, is_over: impl Fn() -> bool + Sync) -> Result<bool, StorageError> {
         loop {
+            // A damaged database can't be flushed. Isolating it moves its unflushed writes to its backlog, which the
+            // checkpoint makes durable.
             self.isolate_damaged()?;
             match self.try_checkpoint(&is_over) {
                 Err(StorageError::Busy(_)) => {}
@@ -85,13 +104,18 @@ impl Databases {
         }
     }
 
-    /// Fails with `Busy` if a database is found damaged meanwhile, because the log must keep that database's newest writes.
+    /// Makes one attempt at a checkpoint, and returns whether it was recorded.
+    ///
+    /// # Errors
+    /// `Busy` if a database was found damaged meanwhile: only the log has its newest writes, so the caller must isolate
+    /// it and retry. Any other error means that the disk has failed.
     fn try_checkpoint(&self, is_over: &(impl Fn() -> bool + Sync)) -> Result<bool, StorageError> {
-        // Read first: the flushed data includes at least this.
+        // Read the applied id before flushing, so that the flushed data includes at least this entry.
         let Some(through) = self.applied() else { return Ok(false) };
         let flushed = self.flush_ahead(is_over)?;
         let _structure = self.structure();
-        // After the databases are closed, the flush would cover nothing.
+        // After `close` the set is empty, so the record would claim writes that were never flushed. And a snapshot or
+        // another checkpoint may have recorded a later index meanwhile.
         if self.is_closed() || through.index < self.checkpoint_index() {
             return Ok(false);
         }
@@ -103,11 +127,13 @@ impl Databases {
         };
         let mut open = Vec::new();
         let slots = self.slots();
-        // Before the flushes: the parts in these views then follow writes that are in files.
+        // Copy the backlogs before the flushes below. Each part in these copies then follows writes that are in files,
+        // so a crash leaves no gap between a database's files and its stored backlog.
         let backlogs: Vec<_> =
             slots.iter().filter_map(|slot| Some((slot.clone(), slot.lock()?.backlog().clone()))).collect();
         for slot in slots {
-            // A backlog can follow writes from after the early flush, or have been applied since.
+            // The early flush is enough unless the instance was opened since, or the database has a backlog. A backlog
+            // can follow writes from after the early flush, or can have been applied since.
             let flushed_end = slot.note().writes_end;
             let has_backlog = slot.lock().is_some_and(|lock| lock.backlog().end() > flushed_end);
             let early = flushed.get(&slot.id()).filter(|_| !has_backlog).map(Weak::as_ptr);
@@ -130,6 +156,7 @@ impl Databases {
             return Err(StorageError::Busy("a database is damaged"));
         }
         record.databases.sort_by_key(|database| database.database_id);
+        // For each tenant's database, the number of backlog files that this checkpoint makes unnecessary.
         let mut applied_files = Vec::new();
         for (slot, backlog) in backlogs {
             if let Ok(at) = record.databases.binary_search_by_key(&slot.id().0, |note| note.database_id) {
@@ -138,6 +165,7 @@ impl Databases {
             }
         }
         self.log.write_checkpoint(self.keyring.generation().0, &record)?;
+        // Delete applied backlog files only now: the previous record, which a crash would have left, lists them.
         for (id, count) in applied_files {
             (0..count).try_for_each(|number| self.backlog_files(id).remove(number))?;
         }
@@ -146,13 +174,16 @@ impl Databases {
         Ok(true)
     }
 
-    /// Flushes the open databases and updates their notes, without the lock of the structure. A database that fails is left
-    /// out, and fails again under the lock unless it was only closed meanwhile.
+    /// Flushes the open databases and updates their notes, before the checkpoint takes the structure lock. Returns the
+    /// flushed instances.
+    ///
+    /// A database whose flush fails is left out of the result. The checkpoint flushes it again under the lock, and
+    /// reports the error then, unless the database was merely closed meanwhile.
     fn flush_ahead(&self, is_over: &(impl Fn() -> bool + Sync)) -> Result<Flushed, StorageError> {
         let mut open = self.slots();
         open.retain(|slot| slot.instance().is_some());
-        // The largest first, since memory is the scarcest resource.
-        // Cached, because writes change the keys meanwhile, and a sort panics on an order that changes.
+        // Flush the largest first, since memory is the scarcest resource. The sizes are cached, because concurrent
+        // writes change them, and a sort may panic if the order changes under it.
         open.sort_by_cached_key(|slot| Reverse(unflushed_bytes(slot)));
         let flush = |slot: &Arc<DatabaseSlot>| {
             let instance = slot.instance().filter(|_| !is_over())?;
@@ -168,26 +199,33 @@ impl Databases {
         self.slots().iter().filter(|slot| slot.writes_end() > end).count()
     }
 
-    /// Makes a `view` of a backlog durable and adds it to the database's `note`, unless the database's own files have
-    /// it all. Returns how many of its files can be deleted once that note is recorded.
+    /// Records a database's backlog in its `note` for a checkpoint. `view` is a copy of the backlog from before the
+    /// flush.
+    ///
+    /// If the database's own files contain all of `view`, its parts are discarded. Otherwise its parts in memory are
+    /// written to a new backlog file. Returns the number of backlog files that can be deleted once the checkpoint is
+    /// recorded.
     fn note_backlog(
         &self,
         slot: &DatabaseSlot,
         mut view: Backlog,
         note: &mut CheckpointDatabase,
     ) -> Result<u32, StorageError> {
-        // Planted: the database counts as having it.
+        // Planted: the backlog counts as applied although the database's files lack it.
         let is_applied = planted!(TenantBacklogDeletedEarly) || view.end() <= note.writes_end;
         let (files, count) = match is_applied {
             true => (view.note().files, view.clear()),
             false => (0, view.store(&self.backlog_files(slot.id()))?),
         };
+        // The live backlog may have grown since the copy. Remove from its memory only the `count` parts that were
+        // stored or discarded.
         slot.lock().iter().for_each(|lock| lock.backlog().follow(&view, count));
         note.backlog = Some(view.note());
         Ok(files)
     }
 
-    /// Checks all databases, and returns those that have been idle for a while.
+    /// Counts one idle check for every open database except the admin database, and returns those that have been unused
+    /// for more than `IDLE_CHECKS` checks. Call this once a minute.
     pub(crate) fn idle(&self) -> Vec<DatabaseId> {
         let slots = self.slots();
         let idle = slots.iter().filter(|slot| slot.id() != ADMIN);
@@ -196,18 +234,22 @@ impl Databases {
             .collect()
     }
 
-    /// Closes a database until the next access. Returns false if it is in use or has pending work. Blocks.
+    /// Flushes a database and closes it until the next access. Returns false if the database is not open, is in use or
+    /// has pending work. Blocks.
     ///
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn close_idle(&self, id: DatabaseId) -> Result<bool, StorageError> {
         let Ok(slot) = self.map().get(id) else { return Ok(false) };
+        // Flush before taking the structure lock, so that little is left to flush under it.
         self.flush(&slot)?;
         let _structure = self.structure();
         close_idle(&slot)
     }
 
-    /// Closes some of the databases that were used least recently, if more than `most` are open. Blocks.
+    /// Closes the least recently used databases if more than `most` are open, not counting the admin database. One call
+    /// closes at most `CLOSED_AT_ONCE`, and spares those that were used recently, so more than `most` can stay open.
+    /// Blocks.
     ///
     /// # Errors
     /// The disk fails: the member must stop.
@@ -223,14 +265,16 @@ impl Databases {
         for (_, slot) in unused {
             let _structure = self.structure();
             close_idle(&slot)?;
-            // One that must stay open lets the others go first.
+            // Reset the count, so that a database that must stay open doesn't take another's place in the next call.
             slot.note_use();
         }
         Ok(())
     }
 
-    /// Flushes the instance of a database that was locked, and takes it out. A damaged one is left to
-    /// [`Self::isolate_damaged`]. Blocks.
+    /// Flushes a database that was just locked, updates its note, and removes the instance from the slot. Blocks.
+    ///
+    /// Returns the removed instance; `None` if the database is not open or is damaged. A damaged database is left to
+    /// [`Self::isolate_damaged`].
     ///
     /// # Errors
     /// The disk fails: the member must stop.
@@ -240,27 +284,30 @@ impl Databases {
     ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
         let _structure = self.structure();
         let Some(instance) = slot.loaded().filter(|instance| !instance.is_closed()) else { return Ok(None) };
-        // A restored one whose borrowed key was withdrawn is of no further use.
+        // This is a restored database whose borrowed key was withdrawn. It can't be flushed, and is of no further use.
         if instance.check_open().is_err() {
             return Ok(slot.unload());
         }
-        // Planted: what is in memory counts as flushed.
+        // Planted: writes in memory count as flushed.
         let flushed =
             if planted!(TenantLockWithoutFlush) { Ok(instance.writes_end()) } else { instance.flush() };
         let writes_end = match flushed {
             Err(_) if instance.is_damaged() => return Ok(None),
             flushed => flushed?,
         };
-        // Without statistics it is only opened sooner, so that an unreadable record keeps no key in memory.
+        // If the statistics can't be read, record a note without them, which only makes the database open sooner.
+        // Failing here would let an unreadable record keep the tenant's key in memory.
         let bare =
             CheckpointDatabase { database_id: slot.id().0, writes_end, ..CheckpointDatabase::default() };
         slot.set_note(note_of(&instance).unwrap_or(bare));
-        // An image may link its files as soon as the lock is free.
+        // Stop compactions now: as soon as the structure lock is released, an image may hard-link the files, which must
+        // not change meanwhile.
         instance.end_background_work();
         Ok(slot.unload())
     }
 
-    /// Flushes the largest database, so that it is ahead of the others and of the checkpoint. Blocks.
+    /// Flushes the database with the most unflushed bytes. Tests use this to put one database's files ahead of the
+    /// other databases and of the checkpoint. Blocks.
     ///
     /// # Errors
     /// The disk fails.
@@ -269,7 +316,7 @@ impl Databases {
         self.flush_largest_from(0)
     }
 
-    /// Flushes the largest database, if its unflushed writes take at least so many bytes. Blocks.
+    /// Flushes the database with the most unflushed bytes, if it has at least `bytes` of them. Blocks.
     ///
     /// # Errors
     /// The disk fails.
@@ -278,7 +325,8 @@ impl Databases {
         largest.map_or(Ok(()), |(_, slot)| self.flush(&slot))
     }
 
-    /// Flushes the largest databases, until about `bytes` of memory are freed. Blocks.
+    /// Flushes the databases with the most unflushed bytes, as many as it takes to free about `bytes` of memory.
+    /// Blocks.
     ///
     /// # Errors
     /// The disk fails.
@@ -292,7 +340,7 @@ impl Databases {
         for_all(&largest, |(_, slot)| self.flush(slot)).map(drop)
     }
 
-    /// The databases with unflushed writes, each with their size.
+    /// The databases that have unflushed writes, each with the size of those writes in bytes, the largest first.
     fn largest_first(&self) -> Vec<(u64, Arc<DatabaseSlot>)> {
         let mut dirty: Vec<_> = self.slots().into_iter().map(|slot| (unflushed_bytes(&slot), slot)).collect();
         dirty.retain(|(size, _)| *size > 0);
@@ -300,7 +348,8 @@ impl Databases {
         dirty
     }
 
-    /// Flushes a database if it is open. A drop or a lock that aborts the flush is no error.
+    /// Flushes a database if it is open and not locked. A flush that fails because the database was dropped, locked or
+    /// found damaged meanwhile, or because the member shuts down, is not an error.
     pub(crate) fn flush(&self, slot: &DatabaseSlot) -> Result<(), StorageError> {
         let Some(instance) = slot.instance() else { return Ok(()) };
         match instance.flush() {
@@ -310,15 +359,18 @@ impl Databases {
     }
 }
 
+/// The size of a database's memtables; 0 if it is closed, is locked or has no unflushed writes.
 fn unflushed_bytes(slot: &DatabaseSlot) -> u64 {
     slot.instance().filter(|instance| instance.is_dirty()).map_or(0, |instance| instance.memory())
 }
 
-/// The caller holds `structure`.
+/// Flushes a database and closes it, unless it is in use or has pending work. Returns whether this call has closed it.
+/// The caller holds the structure lock.
 fn close_idle(slot: &DatabaseSlot) -> Result<bool, StorageError> {
     let Some(instance) = slot.instance() else { return Ok(false) };
     match instance.flush().and_then(|_| note_of(&instance)) {
         Ok(note) => {
+            // The slot closes the instance only if nobody else holds a reference, so release this one first.
             drop(instance);
             Ok(note.closed_stats.is_some() && slot.close_idle(note))
         }
@@ -327,7 +379,8 @@ fn close_idle(slot: &DatabaseSlot) -> Result<bool, StorageError> {
     }
 }
 
-/// Flushes a database, and returns the note that describes its files.
+/// Flushes a database, and returns the note that describes its files. The slot's note is reused if nothing was written
+/// since it was taken.
 fn flushed_note(
     slot: &DatabaseSlot,
     instance: &Arc<DatabaseInstance>,
@@ -339,6 +392,7 @@ fn flushed_note(
     if note.writes_end == writes_end {
         Ok(note)
     } else {
+        // The note must state the flushed position, since the instance may already have later writes in memory.
         Ok(CheckpointDatabase { writes_end, ..note_of(instance)? })
     }
 }

@@ -1,11 +1,12 @@
-//! The one owner of a tenant's state on this member: whether the member holds the tenant's key, and which of the tenant's
-//! databases are locked. Every change is announced through [`Signals`].
+//! The single owner of a tenant's state on this member: whether the member holds the tenant's key, and which of the
+//! tenant's databases are locked. Every change is announced through [`Signals`].
 //!
 //! Invariants:
 //! - A locked database answers no request, and its sections go to its backlog. Its instance may still be loaded: while
-//!   it is flushed for a lock, and while it applies its backlog.
+//!   it is flushed after being locked, and while its backlog is applied.
 //! - A database with an instance is locked or unlocked only between two entries. Only damage locks it at any moment.
-//! - A key is taken only when every holder of the previous key is gone, because their instances would share the files.
+//! - A key is accepted only when every holder of the previous key is gone. Otherwise an old and a new instance of a
+//!   database would have the same files open.
 
 use std::{
     sync::{
@@ -30,28 +31,33 @@ use crate::{
     instance::{Backlog, Damage, HeldKey, RepairStage},
 };
 
-/// How long work waits for a database to be unlocked: a probe, and a backlog of some size.
+/// How long work waits for a tenant's database to be unlocked. This allows for one probe of the key service, and for
+/// applying a backlog of moderate size.
 pub const OPENING_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long a request may count on the databases that it has found unlocked: its default deadline.
+/// How long a request may rely on a database staying unlocked after it has asked for the tenant's key. This is the
+/// default deadline of a request.
 const REQUEST_TIME: Duration = Duration::from_secs(30);
 
-/// A tenant's key on this member.
+/// The state of one tenant's key on this member, shared by all databases of the tenant.
 pub struct TenantKeyState {
     id: TenantId,
     state: RwLock<KeyState>,
-    /// Why the leader takes no writes although it has the key.
+    /// The error with which this member, as the leader, refuses the tenant's writes although it has the key; `None`
+    /// while it accepts them.
     write_refusal: RwLock<Option<DocumentError>>,
-    /// Held while the tenant is unlocked, and while its instances are closed.
+    /// Held while the tenant is being unlocked, locked or evicted, so that these steps don't overlap.
     turn: Mutex<()>,
-    /// When somebody last needed the key; absent since it was evicted.
+    /// When a request or a backlog last needed the key; `None` if nothing has since the start or the last eviction.
     wanted: Mutex<Option<Instant>>,
-    /// The same without the needs of backlogs.
+    /// When a request last needed the key. Unlike `wanted`, this ignores work on backlogs.
     requested: Mutex<Option<Instant>>,
     signals: Arc<Signals>,
-    /// Wakes the threads that wait for this tenant.
+    /// Wakes the threads that are blocked in `wait_while`.
     changed: (Mutex<()>, Condvar),
+    /// The last comparison of the tenant's size with its storage quota.
     pub(super) measurement: Mutex<Option<Measurement>>,
+    /// Refers to the tenant's `QuotaWaiver`. The quota is not enforced while that waiver exists.
     pub(super) quota_waiver: Mutex<Weak<()>>,
 }
 
@@ -65,36 +71,46 @@ pub struct TenantKeyState {
 ///     └───── evict ─────── is gone ────────────┘
 /// ```
 enum KeyState {
-    /// Neither the key nor a verdict: the tenant is idle, or its key is being fetched.
+    /// This member has neither the key nor a verdict: the tenant is idle, or its key is being fetched.
     Undecided,
+    /// This member has the key. Each open instance of the tenant's databases shares it.
     Held(Arc<HeldKey>),
-    /// The key service has not granted the key. `former` is the key from before, which lives as long as any work holds it.
+    /// The key service has not granted the key, and requests get `refusal`. `former` is the key that was held before,
+    /// which stays in memory as long as any work holds it.
     Refused {
         refusal: DocumentError,
         former: Weak<HeldKey>,
     },
 }
 
-/// What a tenant's database has beside its files.
+/// The extra state of a tenant's database: whether it is locked or damaged, and its backlog. Every database of a tenant
+/// has a `Lock`, also while it is unlocked.
 pub struct Lock {
+    /// The key state of the tenant that owns the database.
     pub key_state: Arc<TenantKeyState>,
+    /// Whether this member's files of the database are damaged, and how far the repair is.
     pub damage: Arc<Damage>,
     is_locked: AtomicBool,
+    /// The committed sections that could not be applied because the database was locked.
     backlog: Mutex<Backlog>,
+    /// The last compaction that ran because the tenant was over its quota.
     pub(super) quota_compaction: Mutex<Option<Compaction>>,
 }
 
 impl KeyState {
+    /// Whether a key that was given up is still in memory, because some work holds it.
     fn has_former_key(&self) -> bool {
         matches!(self, Self::Refused { former, .. } if former.strong_count() > 0)
     }
 
+    /// Whether anything besides this state holds the current or the former key.
     fn is_in_use(&self) -> bool {
         self.has_former_key() || matches!(self, Self::Held(key) if Arc::strong_count(key) > 1)
     }
 }
 
 impl TenantKeyState {
+    /// Creates the state of a tenant for which this member has neither a key nor a verdict yet.
     pub fn new(id: TenantId, signals: Arc<Signals>) -> Arc<Self> {
         Arc::new(Self {
             id,
@@ -110,8 +126,9 @@ impl TenantKeyState {
         })
     }
 
-    /// The tenant's state as far as its key determines it, and the version of the key that encrypts. A tenant counts as
-    /// locked only once its key has left the memory.
+    /// Returns the tenant's state as far as its key determines it, and, while the key is held, the key version that
+    /// encrypts new data. After a refusal, the state is `Locking` until the key has left the memory, so that no report
+    /// says "revoked" while data is readable.
     pub fn state_and_version(&self) -> (TenantState, Option<u32>) {
         let state = self.state.read();
         match &*state {
@@ -125,37 +142,42 @@ impl TenantKeyState {
         }
     }
 
-    /// Keeps the key for a while, or has it fetched.
+    /// Notes that a request needs the key. This postpones the key's eviction, or has the key fetched if the tenant is
+    /// idle. Doesn't wait for the key.
     pub fn want(&self) {
         *self.requested.lock() = Some(Instant::now());
         self.want_for_backlog();
     }
 
-    /// The same while nobody waits for the tenant's databases.
+    /// Notes that the key is needed to apply a backlog, and has it fetched if the tenant is idle. Unlike `want`, this
+    /// doesn't count as a request, so it doesn't stop `Lock::lock_unless_requested`.
     pub fn want_for_backlog(&self) {
-        // First: then either `evict` sees it, or the key is seen to be gone.
+        // Set the time before checking the state. Then either a concurrent `evict` sees the time and keeps the key, or
+        // the check below sees that the key is gone and has it fetched.
         *self.wanted.lock() = Some(Instant::now());
         if self.is_undecided() {
             self.signals.wanted.add(self.id);
         }
     }
 
-    /// When somebody last needed the key; `None` if nobody has since it was evicted.
+    /// When a request or a backlog last needed the key; `None` if nothing has since the start or the last eviction.
     pub fn last_wanted(&self) -> Option<Instant> {
         *self.wanted.lock()
     }
 
-    /// Whether there is neither a key nor a reason for that.
+    /// Whether this member has neither the key nor a refusal: the tenant is idle, or its key is being fetched.
     pub fn is_undecided(&self) -> bool {
         matches!(*self.state.read(), KeyState::Undecided)
     }
 
-    /// Whether an instance or a restore holds the key, or one that was given up.
+    /// Whether other work, such as an open instance or a restore, holds the tenant's key. A key that was given up
+    /// counts too.
     pub fn is_in_use(&self) -> bool {
         self.state.read().is_in_use()
     }
 
-    /// Forgets the key, or the reason for its absence, unless it is in use or was wanted after `since`.
+    /// Forgets the key or the refusal, which makes the tenant idle. Returns false, and changes nothing, if the key is
+    /// in use or was wanted after `since`.
     pub fn evict(&self, since: Instant) -> bool {
         let mut state = self.state.write();
         let mut wanted = self.wanted.lock();
@@ -167,7 +189,8 @@ impl TenantKeyState {
         true
     }
 
-    /// Waits while `is_opening`, but not beyond `until`. Blocks.
+    /// Blocks while `is_opening` returns true, but not beyond `until`. The condition is checked again after each
+    /// `announce`. Returns at once if no task fetches keys for this engine, as in a restore.
     pub fn wait_while(&self, until: Instant, is_opening: impl Fn() -> bool) {
         if self.signals.wanted.has_consumer() && is_opening() {
             let (guard, changed) = &self.changed;
@@ -175,15 +198,17 @@ impl TenantKeyState {
         }
     }
 
-    /// Tells everybody that the key, or the lock of a database, has changed.
+    /// Notifies the tenant supervisor, all subscribers and all blocked threads that the key, or the lock state of one
+    /// of the tenant's databases, has changed.
     pub fn announce(&self) {
         self.request_review();
         self.signals.any_change.send_replace(());
+        // Take the mutex, or a thread in `wait_while` could miss a notification between its check and its sleep.
         let _guard = self.changed.0.lock();
         self.changed.1.notify_all();
     }
 
-    /// Has the member's supervisor look at the tenant, without waking any request.
+    /// Queues the tenant for a review by the member's tenant supervisor. Unlike `announce`, this wakes no request.
     pub fn request_review(&self) {
         self.signals.changed.add(self.id);
     }
@@ -192,10 +217,12 @@ impl TenantKeyState {
         self.id
     }
 
+    /// Takes the lock that keeps the unlocking, locking and eviction of this tenant from overlapping.
     pub fn turn(&self) -> MutexGuard<'_, ()> {
         self.turn.lock()
     }
 
+    /// The tenant's key, if this member holds it.
     pub fn key(&self) -> Option<Arc<HeldKey>> {
         match &*self.state.read() {
             KeyState::Held(key) => Some(key.clone()),
@@ -203,7 +230,8 @@ impl TenantKeyState {
         }
     }
 
-    /// Takes a key, unless it has one or somebody still holds the previous one.
+    /// Stores the key that `key` creates. Does nothing if a key is already held, or if some work still holds the
+    /// previous key.
     pub fn take(&self, key: impl FnOnce() -> Arc<HeldKey>) {
         let mut state = self.state.write();
         if !matches!(*state, KeyState::Held(_)) && !state.has_former_key() {
@@ -211,12 +239,14 @@ impl TenantKeyState {
         }
     }
 
-    /// Borrows the key of another engine, or returns it. That engine decides when the key ends.
+    /// Makes a restore's engine use a key that the live engine holds, or stop using it with `None`. The live engine
+    /// decides when the key is withdrawn.
     pub fn set_borrowed(&self, key: Option<Arc<HeldKey>>) {
         *self.state.write() = key.map_or(KeyState::Undecided, KeyState::Held);
     }
 
-    /// Gives the key up, and returns it if it was held. Requests get `refusal` from now on.
+    /// Gives up the key, so that requests get `refusal` from now on. Returns the key if it was held, so that the caller
+    /// can flush the tenant's databases and then withdraw it.
     pub fn give_up(&self, refusal: DocumentError) -> Option<Arc<HeldKey>> {
         let mut state = self.state.write();
         let (key, former) = match &*state {
@@ -228,7 +258,8 @@ impl TenantKeyState {
         key
     }
 
-    /// Why there is no key; `None` with a key, and before the first verdict.
+    /// The error that says why the key service has not granted the key; `None` while the key is held or the state is
+    /// undecided.
     pub fn refusal(&self) -> Option<DocumentError> {
         match &*self.state.read() {
             KeyState::Refused { refusal, .. } => Some(refusal.clone()),
@@ -236,21 +267,22 @@ impl TenantKeyState {
         }
     }
 
+    /// Makes this member, when it leads, refuse the tenant's writes with `refusal`. `None` accepts them again.
     pub fn refuse_writes(&self, refusal: Option<DocumentError>) {
         *self.write_refusal.write() = refusal;
     }
 
-    /// Whether a leader may take a write for the tenant.
+    /// Checks that this member, as the leader, may accept a write for the tenant.
     ///
     /// # Errors
-    /// `Locked`.
+    /// `Locked`, with the error that was passed to `refuse_writes`.
     pub fn check_writable(&self) -> Result<(), StorageError> {
         self.write_refusal.read().clone().map_or(Ok(()), |refusal| Err(StorageError::Locked(refusal)))
     }
 }
 
 impl Lock {
-    /// For a database that is locked, as each is at first.
+    /// Creates the lock state of a database, which starts locked. `backlog` describes the backlog's files on disk.
     pub fn new(key_state: Arc<TenantKeyState>, backlog: BacklogNote) -> Self {
         let announcer = key_state.clone();
         let damage = Damage::new(move || {
@@ -270,12 +302,15 @@ impl Lock {
         self.backlog.lock()
     }
 
+    /// Whether the database can't be served now, because it is locked or damaged.
     pub fn is_locked(&self) -> bool {
-        // In this order: a repair locks the database before it clears the damage.
+        // Read the damage first. A repair locks the database before it clears the damage, so the other order could miss
+        // both.
         self.damage.is_found() || self.is_locked.load(Ordering::SeqCst)
     }
 
-    /// Whether a request should wait for the database: its key is being fetched, its backlog applied, or its files repaired.
+    /// Whether a request should wait for the database instead of failing: the tenant's key is being fetched, the
+    /// backlog is being applied, or the files are being repaired.
     pub fn is_opening(&self) -> bool {
         let may_open =
             || self.key_state.refusal().is_none() && self.damage.stage() != Some(RepairStage::Failed);
@@ -287,13 +322,21 @@ impl Lock {
         self.damage.stage() == Some(RepairStage::Found)
     }
 
+    /// Marks the database as locked: requests are refused, and its sections go to the backlog. The instance stays
+    /// loaded.
     pub fn lock(&self) {
         self.is_locked.store(true, Ordering::SeqCst);
     }
 
-    /// Locks the database, unless a request may have found it unlocked, or no task would unlock it again. Later requests wait for
-    /// it, as they do for an idle tenant.
+    /// Locks a closed database, so that apply can add a section to the backlog instead of waiting for the database to
+    /// open. The tenant's own task then opens and unlocks it, and later requests wait for that as they do for an idle
+    /// tenant.
+    ///
+    /// Does nothing if a running request may rely on having found the database unlocked, or if this engine has no task
+    /// that would unlock it again.
     pub fn lock_unless_requested(&self) {
+        // Hold the mutex until the database is locked. A concurrent request is then either seen here, or finds the
+        // database locked.
         let requested = self.key_state.requested.lock();
         if self.key_state.signals.changed.has_consumer()
             && requested.is_none_or(|at| at.elapsed() > REQUEST_TIME)
@@ -302,17 +345,21 @@ impl Lock {
         }
     }
 
+    /// Marks the database as unlocked. Its backlog must have been applied.
     pub fn unlock(&self) {
         self.is_locked.store(false, Ordering::SeqCst);
     }
 
-    /// Takes a database out of service whose files have arrived damaged. It was never open, so it needs no isolation.
+    /// Takes a database out of service whose files have arrived damaged in a snapshot or a backup. The database was
+    /// never open and has no unflushed writes, so it counts as isolated at once.
     pub fn record_damaged_image(&self, error: &StorageError) {
         self.damage.record(error);
         self.damage.set_stage(RepairStage::Isolated);
     }
 
-    /// What a request gets while the database is locked. The next request may find it open.
+    /// Returns the error for a request to the locked database: the key service's refusal, or else the damage, or else
+    /// that the database is still being unlocked. Also requests the tenant's key, so that a retry may find the database
+    /// open.
     pub fn refusal(&self) -> StorageError {
         self.key_state.want();
         let why = "this member is still unlocking the database with its tenant's key: try again";

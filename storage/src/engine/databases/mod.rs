@@ -1,6 +1,10 @@
 //! The set of a member's databases: opening, closing, publishing and flushing them.
 //!
-//! Invariant: the set, and whether a database is closed, change only under `structure`.
+//! Each database is a RocksDB instance of its own, and has a `DatabaseSlot` that exists whether the instance is open or
+//! not. The submodules add methods to `Databases`, one topic each.
+//!
+//! Invariant: a database is dropped, replaced by a snapshot or closed only under the `structure` lock. Creating a
+//! database and opening a closed one don't take that lock.
 
 mod checkpoint;
 mod key_state;
@@ -61,10 +65,12 @@ use crate::{
     raft_types::LogId,
 };
 
-/// The directory with the record of a copy, within the generation that is being received.
+/// The directory in which the receiver of a copy records its progress, within the generation that is being received.
 pub const COPY_DIR: &str = "copy";
 
-/// The databases of this member, and how far they are.
+/// The databases of this member, and the log positions up to which they are applied and flushed.
+///
+/// Locks are taken in this order: `apply_turn`, `structure`, `generation_turn`, `map`.
 pub struct Databases {
     options: StorageOptions,
     opener: Opener,
@@ -73,30 +79,40 @@ pub struct Databases {
     space: DiskSpace,
     map: RwLock<DatabaseMap>,
     publication: Publication,
+    /// The log index of the last checkpoint: the effects of all entries up to this index are in files.
     checkpoint: AtomicU64,
+    /// Set by `close`, when the member shuts down.
     closed: AtomicBool,
-    /// Held while a checkpoint is recorded, and while instances are closed or replaced by a snapshot. A drop waits for it
-    /// inside apply, so whoever holds it should have flushed before.
+    /// The structure lock, which keeps databases from disappearing. It is held while a checkpoint is recorded, and
+    /// while instances are closed, dropped or replaced by a snapshot.
+    ///
+    /// A drop waits for this lock inside apply, which delays all later entries. So flush before taking the lock, to
+    /// leave little to flush under it.
     structure: Mutex<()>,
-    /// Held exclusively while the live generation is replaced: databases must not be opened meanwhile.
+    /// Held shared while a database is opened, and exclusively while a snapshot replaces the live generation. Otherwise
+    /// a slot of the old generation could be opened with the directory and the keys of the new one.
     generation_turn: RwLock<()>,
-    /// Held while entries are applied and not yet published. Taken before `structure`.
+    /// Held while entries are applied and not yet published. Other holders therefore run between two entries.
     apply_turn: Mutex<()>,
+    /// The key state of each tenant, created on first use.
     key_states: Mutex<HashMap<TenantId, Arc<TenantKeyState>>>,
+    /// Whether any tenant's key state was created since the start.
     has_tenants: AtomicBool,
     signals: Arc<Signals>,
-    /// The newest that were read.
+    /// A cache of the newest tenant records that were read from the admin database.
     tenant_records: Mutex<Arc<TenantRecords>>,
-    /// After a crash, the files of a database can have the entries up to this one.
+    /// The last entry of the log when this member started. After a crash, the files of a database can contain writes up
+    /// to this entry.
     last_at_start: Option<LogId>,
-    /// No new rewrites.
+    /// Set by `end_rewrites` when the member stops, so that no new rewrite of a database's files begins.
     stopping: AtomicBool,
     source_snapshot_uses: SourceSnapshotUses,
-    /// Whether a checkpoint would delete the files of a backlog that was applied.
+    /// Whether an early checkpoint was requested, to delete the files of a backlog that has been applied.
     wants_checkpoint: AtomicBool,
 }
 
 impl Databases {
+    /// Creates an empty set. Recovery or a restore then adds the databases.
     pub(super) fn new(options: &StorageOptions, keyring: &Keyring, log: &LogStore) -> Self {
         Self {
             options: options.clone(),
@@ -126,6 +142,7 @@ impl Databases {
         &self.options
     }
 
+    /// The directories of the source snapshots from which this member sends copies of its databases.
     pub(crate) fn source_snapshots(&self) -> SourceSnapshots<'_> {
         SourceSnapshots::of(self)
     }
@@ -147,7 +164,7 @@ impl Databases {
         &self.options.data_dir
     }
 
-    /// The free space of its disk.
+    /// The free space on the member's disk.
     pub fn space(&self) -> &DiskSpace {
         &self.space
     }
@@ -157,7 +174,8 @@ impl Databases {
         self.opener.descriptors()
     }
 
-    /// How long the writers of a database should pause now, so that its flushes and compactions keep up.
+    /// Returns how long the writers of a database should pause now, so that RocksDB's flushes and compactions keep up.
+    /// Zero if the database is not open.
     pub fn take_write_pause(&self, id: DatabaseId) -> Duration {
         let instance = self.map().get(id).ok().and_then(|slot| slot.used_instance());
         instance.map_or(Duration::ZERO, |instance| instance.take_write_pause())
@@ -173,23 +191,23 @@ impl Databases {
         self.options.temporary_dir()
     }
 
-    /// The id of a database, from memory.
+    /// The id of the database with this name; `None` if there is none. Doesn't read the disk.
     pub fn id(&self, name: &str) -> Option<DatabaseId> {
         self.map().id(name)
     }
 
-    /// The name of a database, from memory.
+    /// The name of the database with this id; `None` if there is none. Doesn't read the disk.
     pub fn name(&self, id: DatabaseId) -> Option<String> {
         self.map().name(id).map(str::to_owned)
     }
 
-    /// The name of a database that differs from this one only in the case of ASCII letters.
+    /// The name of an existing database that differs from `name` only in the case of ASCII letters, if there is one.
     pub fn name_in_other_case(&self, name: &str) -> Option<String> {
         let databases = self.map();
         databases.similar(name, false).find(|(known, _)| *known != name).map(|(known, _)| known.to_owned())
     }
 
-    /// The ids of all databases but the admin database, from memory.
+    /// The ids of all databases except the admin database, sorted by name. Doesn't read the disk.
     pub fn ids(&self) -> Vec<DatabaseId> {
         self.map().names().map(|(_, id)| id).collect()
     }
@@ -199,7 +217,8 @@ impl Databases {
         self.map().names().len()
     }
 
-    /// One more than the index of the last entry that wrote to a database; `None` if it doesn't exist.
+    /// One more than the index of the last entry that wrote to a database or to its backlog; `None` if the database
+    /// doesn't exist.
     pub fn writes_end(&self, id: DatabaseId) -> Option<u64> {
         let slot = self.map().get(id).ok()?;
         Some(slot.writes_end())
@@ -210,12 +229,14 @@ impl Databases {
         self.opener.open_count()
     }
 
-    /// The open databases. Those with pending work are always open: index builds, and temporary collections of `$out`.
+    /// The ids of the databases that are open and not locked. A database with pending work, such as an index build or a
+    /// temporary collection of `$out`, is never closed for being idle.
     pub fn open_ids(&self) -> Vec<DatabaseId> {
         self.open_instances().iter().map(|instance| instance.id()).collect()
     }
 
-    /// Closes every instance without flushing: the log contains everything.
+    /// Closes all databases permanently, at shutdown. Nothing is flushed, because the next start replays the unflushed
+    /// writes from the log.
     pub fn close(&self) {
         self.closed.store(true, Ordering::Release);
         let _structure = self.structure();
@@ -226,7 +247,7 @@ impl Databases {
         *map = DatabaseMap::default();
     }
 
-    /// Whether `close` was called: later failures are caused by the shutdown.
+    /// Whether `close` was called. Callers use this to ignore failures that the shutdown itself has caused.
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
@@ -239,11 +260,14 @@ impl Databases {
         self.map.write()
     }
 
+    /// Takes the structure lock. While the guard lives, no other thread drops, closes or replaces a database, or
+    /// records a checkpoint. A drop waits for this lock inside apply, so hold it briefly.
     pub(crate) fn structure(&self) -> MutexGuard<'_, ()> {
         self.structure.lock()
     }
 
-    /// Waits until no entry is being applied, and keeps the next one waiting.
+    /// Waits until all applied entries are published, and holds back the next entry while the guard lives. Take this
+    /// lock before `structure`.
     pub(crate) fn apply_turn(&self) -> MutexGuard<'_, ()> {
         self.apply_turn.lock()
     }
@@ -253,7 +277,8 @@ impl Databases {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// Cancels running rewrites of databases, and prevents new ones.
+    /// Cancels the running rewrites (manual compactions) of databases and prevents new ones, so that they don't delay
+    /// the shutdown.
     pub(crate) fn end_rewrites(&self) {
         self.stopping.store(true, Ordering::Release);
         for instance in self.open_instances() {
@@ -261,13 +286,13 @@ impl Databases {
         }
     }
 
-    /// All databases in the order of their ids. The lock is released before they are queried, because opening one takes
-    /// time.
+    /// The slots of all databases, sorted by id. Returns a copy of the list, because a call on a slot waits while that
+    /// database is being opened, and the map must not stay locked for so long.
     pub(crate) fn slots(&self) -> Vec<Arc<DatabaseSlot>> {
         self.map().slots()
     }
 
-    /// The open instances, sorted by id.
+    /// The instances of the databases that are open and not locked, sorted by id.
     pub(crate) fn open_instances(&self) -> Vec<Arc<DatabaseInstance>> {
         self.slots().iter().filter_map(|slot| slot.instance()).collect()
     }
@@ -277,8 +302,12 @@ impl Databases {
         self.slots().iter().filter_map(|slot| slot.instance_beyond_note()).collect()
     }
 
-    /// The databases that have work due: by their notes, or by their state if that is newer. None is opened, and
-    /// those that would refuse the work are left out. Blocks.
+    /// Returns the ids of the databases for which some background work is due, such as deleting expired documents.
+    /// Opens no database. Blocks.
+    ///
+    /// `is_due_if_closed` judges a database by the statistics in its note, also an open one whose note is up to date.
+    /// `is_due_if_open` judges the other open databases by their published state. Databases that would refuse the
+    /// work's writes are left out.
     pub(in crate::engine) fn with_work_due(
         &self,
         is_due_if_open: impl Fn(&State) -> Result<bool, StorageError>,
@@ -286,31 +315,35 @@ impl Databases {
     ) -> Vec<DatabaseId> {
         let mut slots = self.slots();
         slots.retain(|slot| match slot.instance_beyond_note() {
-            // A database that can't be read has stopped the member, or shows in its tenant's state.
+            // A read error is ignored here: it either stops the member or shows in the tenant's state.
             Some(instance) => is_due_if_open(&self.published(instance)).unwrap_or(false),
             None => slot.note().closed_stats.as_ref().is_some_and(&is_due_if_closed) && !slot.is_refused(),
         });
         slots.iter().map(|slot| slot.id()).filter(|id| self.takes_writes(*id)).collect()
     }
 
-    /// An instance, which is opened if necessary: this blocks for some milliseconds.
+    /// Returns the instance of a database, and counts this as a use that keeps it open. A closed database is opened
+    /// first, which blocks for some milliseconds.
     ///
     /// # Errors
-    /// `DatabaseNotFound` if the database does not exist, `Locked` if it is locked. Other errors while opening it stop
-    /// this member, unless it is a tenant's.
+    /// `DatabaseNotFound` if the database does not exist; `Locked` if it is a tenant's database that is locked or
+    /// damaged. Any other failure to open a database also stops this member, except that a tenant's database is marked
+    /// as damaged instead.
     pub(crate) fn instance(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
         loop {
             let slot = self.map().get(id)?;
             if let Some(instance) = slot.used_instance() {
                 return Ok(instance);
             }
+            // `None` means that a drop or a snapshot has removed the slot meanwhile, so look the id up again.
             if let Some(instance) = self.reopen(&slot)? {
                 return Ok(instance);
             }
         }
     }
 
-    /// Opens a closed database; `None` if it no longer belongs to the live generation.
+    /// Returns the instance of `slot`, and opens it if it is closed. Returns `None` if a drop or a snapshot has removed
+    /// the slot from the set.
     ///
     /// # Errors
     /// As [`Self::instance`].
@@ -324,7 +357,8 @@ impl Databases {
         }
     }
 
-    /// As [`Self::reopen`]; `for_backlog`: although it is locked.
+    /// Does the work of [`Self::reopen`]. With `for_backlog`, a locked database is opened too, so that its backlog can
+    /// be applied.
     pub(in crate::engine) fn load(
         &self,
         slot: &Arc<DatabaseSlot>,
@@ -335,13 +369,15 @@ impl Databases {
             if !self.map().holds(slot) {
                 return Ok(None);
             }
-            // Others wait for it, and its failure stops the member: a request's memory must not decide.
+            // The opening is exempt from the caller's memory budget. Other requests wait for it too, and a failure
+            // stops the member, so one request's limit must not make it fail.
             let reopened =
                 slot.reopen(for_backlog, |note| coffer_memory::exempt(|| self.open_again(slot, note)));
             if let Err(error) = &reopened
                 && !matches!(error, StorageError::DatabaseNotFound(_) | StorageError::Locked(_))
                 && !self.is_closed()
             {
+                // A fault in a tenant's database takes only that database out of service.
                 if let Some(lock) = slot.lock() {
                     lock.damage.record(error);
                     return Err(lock.refusal());
@@ -352,16 +388,21 @@ impl Databases {
         })
     }
 
-    /// Waits until no database is being opened, and prevents further openings.
+    /// Waits until no database is being opened, and keeps databases from being opened while the guard lives. The
+    /// installation of a snapshot holds the guard while it replaces the live generation.
     pub(crate) fn generation_turn(&self) -> RwLockWriteGuard<'_, ()> {
         self.generation_turn.write()
     }
 
+    /// The instance of the admin database, which holds the catalog of databases and the system records.
     pub(crate) fn admin(&self) -> Result<Arc<DatabaseInstance>, StorageError> {
         self.instance(ADMIN)
     }
 
-    /// Destroys the rest of a database that the admin database no longer has.
+    /// Completes the drop of a database by the entry `log_id`, after the admin database has recorded the drop. Closes
+    /// the instance, deletes the database's source snapshots, destroys its key and deletes its files.
+    ///
+    /// The caller holds the structure lock, unless nothing else uses the engine, as in a restore.
     pub(in crate::engine) fn end_database(&self, id: DatabaseId, log_id: &LogId) -> Result<(), StorageError> {
         let slot = self.map_mut().remove(id);
         let remains = Remains::new(self.opener.disk().clone(), self.dir(id));
@@ -374,7 +415,7 @@ impl Databases {
         remains.remove()
     }
 
-    /// Opens a closed database.
+    /// Opens the RocksDB instance of a closed database, and checks that its files are not ahead of the log.
     fn open_again(
         &self,
         slot: &DatabaseSlot,
@@ -388,18 +429,19 @@ impl Databases {
         Ok(instance)
     }
 
-    /// Checks that the log includes the writes of `whom`, which end before `end`.
+    /// Checks that the log contains all entries before the index `end`, which a database has applied. `subject` names
+    /// the database in the error.
     ///
     /// # Errors
-    /// `RolledBack`: it is older than they are.
-    pub(in crate::engine) fn check_log_reaches(&self, end: u64, whom: &str) -> Result<(), StorageError> {
+    /// `RolledBack` if the log ends earlier, which means that the log is older than the database's files.
+    pub(in crate::engine) fn check_log_reaches(&self, end: u64, subject: &str) -> Result<(), StorageError> {
         // A snapshot that was just installed can be ahead of the log.
         let log_end = self.log.last_log_id().max(self.applied()).map_or(0, |id| id.index + 1);
         if end <= log_end {
             return Ok(());
         }
         Err(StorageError::RolledBack {
-            what: format!("the log ends before index {log_end}, but {whom} has writes before {end}"),
+            what: format!("the log ends before index {log_end}, but {subject} has writes before {end}"),
         })
     }
 
@@ -413,18 +455,19 @@ impl Databases {
         self.options.generation_dir(self.keyring.generation().0 + 1)
     }
 
-    /// Deletes what was received of a snapshot. Blocks.
+    /// Deletes the directory of the next generation, with whatever was received of a snapshot. Blocks.
     ///
     /// # Errors
     /// The disk fails.
     pub(crate) fn remove_next_generation(&self) -> Result<(), StorageError> {
         let dir = self.next_generation_dir();
-        // First, so that no crash leaves a record that lists deleted files.
+        // Delete the copy's progress record first, so that no crash leaves a record that lists deleted files.
         remove_tree(&**self.opener.disk(), &dir.join(COPY_DIR))?;
         remove_tree(&**self.opener.disk(), &dir)
     }
 
-    /// Opens a database of the live generation with its keys from the keyring.
+    /// Opens the RocksDB instance of a database that belongs to no tenant, in the live generation and with its keys
+    /// from the keyring. With `create`, a missing database is created.
     pub(crate) fn open_instance(
         &self,
         id: DatabaseId,
@@ -433,6 +476,8 @@ impl Databases {
         self.open_with(id, TenantHalf::default(), create)
     }
 
+    /// Opens the RocksDB instance of a database in the live generation. `tenant` holds the tenant's key, which the
+    /// files of a tenant's database need besides this member's key. It is empty for other databases.
     fn open_with(
         &self,
         id: DatabaseId,
@@ -447,7 +492,7 @@ impl Databases {
     }
 }
 
-/// The directory of a database within a generation, which is its id.
+/// The name of a database's directory within a generation: its id in hexadecimal.
 pub fn database_dir(id: DatabaseId) -> String {
     format!("{:016x}", id.0)
 }

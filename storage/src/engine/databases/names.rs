@@ -1,4 +1,4 @@
-//! The databases and their names.
+//! The in-memory map of a member's databases, by id, by name and by tenant.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,47 +10,52 @@ use coffer_keyring::{DatabaseId, TenantId};
 use super::{DatabaseSlot, Lock};
 use crate::error::StorageError;
 
-/// The databases of the live generation.
+/// The databases of the live generation, and their names.
+///
+/// Slots and names are added and removed separately. The admin database has a slot but no name.
 #[derive(Default)]
 pub struct DatabaseMap {
     slots: BTreeMap<DatabaseId, Arc<DatabaseSlot>>,
     names: BTreeMap<String, DatabaseId>,
     names_by_id: BTreeMap<DatabaseId, String>,
-    /// The names with their ASCII letters in lower case.
+    /// The names with their ASCII letters in lower case, for searches that ignore case.
     folded_names: BTreeSet<(String, DatabaseId)>,
+    /// The databases that belong to tenants, sorted by tenant.
     of_tenants: BTreeSet<(TenantId, DatabaseId)>,
 }
 
 impl DatabaseMap {
-    /// A database.
+    /// The slot of a database.
     ///
     /// # Errors
-    /// It does not exist.
+    /// `DatabaseNotFound` if the database does not exist.
     pub fn get(&self, id: DatabaseId) -> Result<Arc<DatabaseSlot>, StorageError> {
         self.slots.get(&id).cloned().ok_or(StorageError::DatabaseNotFound(id))
     }
 
-    /// Whether this database still exists: another one can have replaced it, for example through a snapshot.
+    /// Whether this very slot is still in the map. Comparing ids is not enough, because a snapshot replaces slots by
+    /// new ones with the same ids.
     pub fn holds(&self, slot: &Arc<DatabaseSlot>) -> bool {
         self.slots.get(&slot.id()).is_some_and(|held| Arc::ptr_eq(held, slot))
     }
 
-    /// The id behind a name.
+    /// The id of the database with this name, if there is one.
     pub fn id(&self, name: &str) -> Option<DatabaseId> {
         self.names.get(name).copied()
     }
 
-    /// The name of an id in the catalog.
+    /// The name of the database with this id, if the catalog has one.
     pub fn name(&self, id: DatabaseId) -> Option<&str> {
         self.names_by_id.get(&id).map(String::as_str)
     }
 
-    /// All names in order.
+    /// The names and ids of all databases except the admin database, sorted by name.
     pub fn names(&self) -> impl ExactSizeIterator<Item = (&str, DatabaseId)> {
         self.names.iter().map(|(name, id)| (name.as_str(), *id))
     }
 
-    /// The databases whose names equal `stem`, or begin with it if it `is_prefix`. The case of ASCII letters is ignored.
+    /// The databases whose names equal `stem`, or, with `is_prefix`, begin with `stem`. The case of ASCII letters is
+    /// ignored.
     pub fn similar(&self, stem: &str, is_prefix: bool) -> impl Iterator<Item = (&str, DatabaseId)> {
         let stem = stem.to_ascii_lowercase();
         let later = self.folded_names.range((stem.clone(), DatabaseId(0))..);
@@ -59,7 +64,8 @@ impl DatabaseMap {
         found.filter_map(|(_, id)| Some((self.name(*id)?, *id)))
     }
 
-    /// The databases whose names match any of a tenant's `patterns`.
+    /// The databases whose names match any of a tenant's `patterns`. A pattern is a name, or a prefix followed by `*`.
+    /// The case of ASCII letters is ignored.
     pub fn matching(&self, patterns: &[String]) -> BTreeMap<String, DatabaseId> {
         let stems = patterns
             .iter()
@@ -68,30 +74,30 @@ impl DatabaseMap {
         found.map(|(name, id)| (name.to_owned(), id)).collect()
     }
 
-    /// All databases, sorted by id.
+    /// The slots of all databases, sorted by id.
     pub fn slots(&self) -> Vec<Arc<DatabaseSlot>> {
         self.slots.values().cloned().collect()
     }
 
-    /// The databases of a tenant, sorted by id.
+    /// The slots of a tenant's databases, sorted by id.
     pub fn of_tenant(&self, tenant: TenantId) -> Vec<Arc<DatabaseSlot>> {
         let ids = self.of_tenants.range((tenant, DatabaseId(0))..=(tenant, DatabaseId(u64::MAX)));
         ids.filter_map(|(_, id)| self.slots.get(id).cloned()).collect()
     }
 
-    /// Adds a database.
+    /// Adds the slot of a database. [`DatabaseMap::enter`] adds its name.
     pub fn insert(&mut self, slot: DatabaseSlot) {
         self.of_tenants.extend(slot.lock().map(|lock| (lock.key_state.id(), slot.id())));
         self.slots.insert(slot.id(), Arc::new(slot));
     }
 
-    /// Makes one of its databases a tenant's.
+    /// Makes the database of `slot` a tenant's. `lock` is its new lock state, and names the tenant.
     pub(crate) fn convert(&mut self, slot: &DatabaseSlot, lock: Lock) {
         self.of_tenants.insert((lock.key_state.id(), slot.id()));
         slot.convert(lock);
     }
 
-    /// Takes a database out.
+    /// Removes the slot of a database and returns it. The name stays until [`DatabaseMap::remove_name`].
     pub fn remove(&mut self, id: DatabaseId) -> Option<Arc<DatabaseSlot>> {
         let slot = self.slots.remove(&id)?;
         if let Some(lock) = slot.lock() {
@@ -100,19 +106,19 @@ impl DatabaseMap {
         Some(slot)
     }
 
-    /// Enters a name.
+    /// Adds the name of the database `id`.
     pub fn enter(&mut self, name: String, id: DatabaseId) {
         self.names_by_id.insert(id, name.clone());
         self.folded_names.insert((name.to_ascii_lowercase(), id));
         self.names.insert(name, id);
     }
 
-    /// Adds all names of a catalog.
+    /// Adds the names of all databases in the admin database's `catalog`.
     pub fn enter_all(&mut self, catalog: Vec<(String, DatabaseId)>) {
         catalog.into_iter().for_each(|(name, id)| self.enter(name, id));
     }
 
-    /// Removes a name.
+    /// Removes the name of a database. The slot stays until [`DatabaseMap::remove`].
     pub fn remove_name(&mut self, name: &str) {
         if let Some(id) = self.names.remove(name) {
             self.names_by_id.remove(&id);

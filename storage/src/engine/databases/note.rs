@@ -1,4 +1,5 @@
-//! What is still needed of a database while it is closed: see [`DatabaseSlot`](super::DatabaseSlot).
+//! Builds the *note* of a database: the summary that stands in for the database while it is closed, and that
+//! checkpoints record. See [`DatabaseSlot`](super::DatabaseSlot).
 
 use std::sync::Arc;
 
@@ -16,12 +17,16 @@ use crate::{
     instance::DatabaseInstance,
 };
 
-/// The note about a closed database. Blocks.
+/// Builds the note of an open database: its log position, and the statistics that are needed while it is closed. The
+/// note's `backlog` is left empty. Blocks.
+///
+/// `closed_stats` is `None` for a database that must stay open: the admin database, and any with an index build, a
+/// temporary collection or an overfull capped collection.
 ///
 /// # Errors
 /// The disk fails, or a record can't be read.
 pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, StorageError> {
-    // Read first: what is read below is of this moment or later.
+    // Read the position first, so that the statistics below are at least as new as the position that the note states.
     let writes_end = instance.writes_end();
     let state = State::written(instance.clone());
     let collections = collections_of(&state)?;

@@ -1,18 +1,21 @@
-//! Works on many databases side by side: opening or flushing one mostly waits for syncs.
+//! Runs work on many databases in parallel. That pays because opening or flushing a database mostly waits for syncs.
 
 use std::{panic::resume_unwind, thread};
 
 use crate::{error::StorageError, wipe::on_wiped_stack};
 
-/// Databases that are not worth another thread.
+/// Up to this many databases are handled by one thread, because starting another isn't worth it.
 pub const FEW: usize = 16;
 
+/// The most threads that one call of `for_all` uses, including the caller's.
 const MAX_THREADS: usize = 8;
 
-/// Does `work` with each of `databases`, and returns the results in their order.
+/// Calls `work` for each of `databases`, on several threads if there are many, and returns the results in the order of
+/// `databases`. Blocks until all threads have ended.
 ///
 /// # Errors
-/// The first of `work`, once all threads have ended; a thread can't be started.
+/// `work` fails, or a thread can't be started. A thread stops at its first error while the others finish their shares,
+/// and the error that comes first in the order of `databases` is returned.
 pub fn for_all<T: Sync, R: Send>(
     databases: &[T],
     work: impl Fn(&T) -> Result<R, StorageError> + Sync,
@@ -21,6 +24,8 @@ pub fn for_all<T: Sync, R: Send>(
     let mut shares = databases.chunks(databases.len().div_ceil(MAX_THREADS).max(FEW));
     let own = shares.next().unwrap_or_default();
     thread::scope(|scope| {
+        // The extra threads wipe their stacks afterwards: the work may leave documents there, and the C library keeps
+        // the stacks for later threads.
         let others: Vec<_> = shares
             .map(|share| thread::Builder::new().spawn_scoped(scope, move || on_wiped_stack(|| run(share))))
             .collect();

@@ -1,6 +1,9 @@
-//! What readers see: the applied id, and the versions of the databases that contain its effects.
+//! Publishes what readers see: the id of the last applied entry, and the versions of the databases that contain the
+//! effects up to that entry.
 //!
-//! Invariant: both change in one step.
+//! Apply first writes to the databases, which readers don't see yet, and then publishes the writes.
+//!
+//! Invariant: the applied id and the versions change in one step, so a reader gets exactly the data of one log index.
 
 use std::sync::{
     Arc,
@@ -23,68 +26,76 @@ use crate::{
     raft_types::{LogId, StoredMembership},
 };
 
-/// How far this member is.
+/// How far this member has applied and published the log.
 #[derive(Clone, Default)]
 pub struct Applied {
     /// The last entry whose effect is readable.
     pub log_id: Option<LogId>,
-    /// The last membership among those entries.
+    /// The last membership among the entries up to `log_id`.
     pub membership: StoredMembership,
 }
 
+/// The published position of a member, and everything that changes together with it.
 #[derive(Default)]
 pub(super) struct Publication {
+    /// The published position. Its lock is held while versions of databases are published or picked for a reader, which
+    /// makes the position and the versions change in one step.
     applied: Mutex<Applied>,
+    /// The index of `applied`, for tasks that wait for an entry.
     applied_index: watch::Sender<u64>,
     clock: Arc<ClusterClock>,
-    /// Locked after `applied`.
+    /// The read snapshots in use. Lock `applied` first when both are needed.
     snapshots: Mutex<ReadSnapshots>,
-    /// The entry after which somebody wants a snapshot. Locked after `applied`.
+    /// The pending request of `snapshot_after`: the index of the entry, and where to send the snapshot. Lock `applied`
+    /// first when both are needed.
     awaited: Mutex<Option<(u64, oneshot::Sender<Arc<ReadSnapshot>>)>>,
-    /// The last entry that has begun to create or drop databases; after a start, at least the last that has dropped one.
+    /// The index of the last entry that has begun to create or drop a database. After a start, it is at least the index
+    /// of the last drop.
     names_index: AtomicU64,
-    /// The number of changes to the replica set's own records since the start.
+    /// The number of publications since the start that have changed system records.
     system_changes: watch::Sender<u64>,
-    /// Whether such a change is written, but not published.
+    /// Whether a change to a system record is written, but not published yet.
     has_system_change: AtomicBool,
-    /// The same two for users and roles, which take long to read again.
+    /// The number of publications since the start that have changed users or roles. These are counted separately,
+    /// because reading them again takes long.
     user_changes: AtomicU64,
+    /// Whether a change to a user or a role is written, but not published yet.
     has_user_change: AtomicBool,
 }
 
 impl Databases {
-    /// The last entry whose effect is readable.
+    /// The id of the last entry whose effect is readable; `None` before the first.
     pub fn applied(&self) -> Option<LogId> {
         self.applied_state().log_id
     }
 
-    /// An index that is not behind anything that a request has seen, including that a database exists or doesn't: this
-    /// shows before its entry is published.
+    /// A log index that is at least as new as anything that a request can have seen. It can be ahead of the published
+    /// index, because the creation or drop of a database is visible before its entry is published.
     pub fn visible_index(&self) -> u64 {
         self.publication.names_index.load(Ordering::Acquire).max(self.published_index())
     }
 
-    /// The cluster times of entries.
+    /// The clock that maps log indexes to cluster times.
     pub fn clock(&self) -> &Arc<ClusterClock> {
         &self.publication.clock
     }
 
-    /// That of [`Self::visible_index`].
+    /// The cluster time of the entry at [`Self::visible_index`].
     pub fn cluster_time(&self) -> ClusterTime {
         self.clock().time_of(self.visible_index())
     }
 
-    /// The index of [`Self::applied`]; 0 for none.
+    /// The index of the last entry whose effect is readable; 0 if there is none.
     pub fn published_index(&self) -> u64 {
         *self.publication.applied_index.borrow()
     }
 
-    /// Index of the last entry whose effect is readable; changes wake the receiver.
+    /// Subscribes to the index of the last entry whose effect is readable. Each publication wakes the receiver.
     pub fn applied_index(&self) -> watch::Receiver<u64> {
         self.publication.applied_index.subscribe()
     }
 
-    /// Applied id and membership.
+    /// The id of the last entry whose effect is readable, and the membership as of that entry.
     pub fn applied_state(&self) -> Applied {
         self.publication.applied.lock().clone()
     }
@@ -97,13 +108,15 @@ impl Databases {
         Ok(self.published(self.instance(id)?))
     }
 
-    /// The state that a query has `given`, or else as [`Self::state`].
+    /// Returns the `given` state if a query brings its own, as in a transaction. Otherwise returns the published state
+    /// of the database `id`, as [`Self::state`] does.
     pub(crate) fn state_or(&self, given: Option<ReadState>, id: DatabaseId) -> Result<State, StorageError> {
         given.map_or_else(|| self.state(id), |given| Ok(given.0))
     }
 
     /// The published state of an open database.
     pub(crate) fn published(&self, instance: Arc<DatabaseInstance>) -> State {
+        // Read the version and the index under one lock, so that they belong to the same publication.
         let applied = self.publication.applied.lock();
         let version = instance.published();
         let index = applied.log_id.map_or(0, |id| id.index);
@@ -117,14 +130,16 @@ impl Databases {
         State::new(instance, version, index)
     }
 
-    /// A snapshot of all databases after the last published entry, or after the earlier one `at`.
+    /// Takes a snapshot of all databases as of the last published entry, or as of the entry `at` if that is earlier. In
+    /// a snapshot of an earlier entry, reading a database that has changed since fails with `SnapshotTooOld`.
     pub fn read_snapshot(&self, at: Option<u64>) -> Arc<ReadSnapshot> {
         let applied = self.publication.applied.lock();
         let index = applied.log_id.map_or(0, |id| id.index).min(at.unwrap_or(u64::MAX));
         self.publication.snapshots.lock().take(index)
     }
 
-    /// A snapshot of all databases right after the entry `index`, or now if this member has passed that. The next call cancels it.
+    /// Requests a snapshot of all databases right after the entry `index`. If this member has already published that
+    /// entry, the snapshot is of the current state. Only one request can wait: the next call cancels this one.
     pub fn snapshot_after(&self, index: u64) -> oneshot::Receiver<Arc<ReadSnapshot>> {
         let (reply, snapshot) = oneshot::channel();
         let applied = self.publication.applied.lock();
@@ -133,11 +148,14 @@ impl Databases {
         snapshot
     }
 
-    /// Whether the entry `index` must be published before the next one is applied.
+    /// Whether `snapshot_after` waits for the entry `index`. Apply must then publish that entry before it applies the
+    /// next one.
     pub(in crate::engine) fn is_awaited(&self, index: u64) -> bool {
         self.publication.awaited.lock().as_ref().is_some_and(|(awaited, _)| *awaited == index)
     }
 
+    /// Answers the pending request of `snapshot_after`, if `applied` has reached its entry. The caller holds the lock
+    /// of `Publication::applied`, so that no publication comes in between.
     fn take_awaited_snapshot(&self, applied: Option<LogId>) {
         let index = applied.map_or(0, |id| id.index);
         let awaited = self.publication.awaited.lock().take_if(|(awaited, _)| *awaited <= index);
@@ -147,7 +165,9 @@ impl Databases {
         }
     }
 
-    /// Makes `log_id` the applied id, and all writes to `written` readable, in one step.
+    /// Makes `log_id` the applied id, and all writes to the `written` instances readable, in one step. `membership`
+    /// replaces the applied membership if it is given. Wakes the tasks that wait for an entry or for a change to system
+    /// records.
     pub(crate) fn publish(
         &self,
         log_id: Option<LogId>,
@@ -158,9 +178,10 @@ impl Databases {
         let end = log_id.map_or(0, |id| id.index + 1);
         assert!(
             written.iter().all(|instance| instance.writes_end() <= end),
-            "no reader sees a write before its index"
+            "a database has writes beyond the entry that is being published"
         );
         let replaced: Vec<_> = written.iter().map(|instance| instance.publish()).collect();
+        // Existing read snapshots keep the versions that were just replaced.
         let mut snapshots = self.publication.snapshots.lock();
         written.iter().zip(&replaced).for_each(|(instance, version)| snapshots.keep(instance, version));
         drop(snapshots);
@@ -169,49 +190,58 @@ impl Databases {
         if let Some(membership) = membership {
             applied.membership = membership;
         }
-        // Before the index: who waits for an entry must find that its system record has changed.
+        // Count the change before announcing the index. A task that waits for an entry must find that the entry's
+        // system record has changed, or it would use a stale cache.
         if self.publication.has_system_change.swap(false, Ordering::Relaxed) {
             self.wake_system_watchers(self.publication.has_user_change.swap(false, Ordering::Relaxed));
         }
-        // Under the lock, so that no reader of the new versions finds an older index here.
+        // Announce the index under the lock, so that no reader of the new versions finds an older index here.
         self.publication.applied_index.send_replace(log_id.map_or(0, |id| id.index));
         drop(applied);
     }
 
-    /// The last entry that has begun to create or drop a database.
+    /// The index of the last entry that has begun to create or drop a database. It may not be published yet.
     pub(crate) fn names_index(&self) -> u64 {
         self.publication.names_index.load(Ordering::Acquire)
     }
 
-    /// Notes that the entry `index` creates or drops a database. Called before the name changes.
+    /// Notes that the entry `index` creates or drops a database. Call this before changing the name in the map, so that
+    /// `visible_index` covers the entry as soon as a request can see the change.
     pub(crate) fn note_name_change(&self, index: u64) {
         self.publication.names_index.fetch_max(index, Ordering::Release);
     }
 
-    /// Notes that the next publication changes a system record.
+    /// Notes that the next publication changes a system record. `is_of_users` says that a user or a role is among the
+    /// changes.
     pub(in crate::engine) fn note_system_change(&self, is_of_users: bool) {
         self.publication.has_system_change.store(true, Ordering::Relaxed);
         self.publication.has_user_change.fetch_or(is_of_users, Ordering::Relaxed);
     }
 
+    /// Counts a change to the system records, and wakes the receivers of `system_changes`. With `have_users_changed`,
+    /// also counts a change to users or roles.
     pub(crate) fn wake_system_watchers(&self, have_users_changed: bool) {
         self.publication.user_changes.fetch_add(have_users_changed.into(), Ordering::Release);
         self.publication.system_changes.send_modify(|count| *count += 1);
     }
 
+    /// A counter that rises whenever a change to users or roles is published.
     pub(in crate::engine) fn user_change_count(&self) -> u64 {
         self.publication.user_changes.load(Ordering::Acquire)
     }
 
+    /// Subscribes to a counter that rises whenever a change to system records is published.
     pub(in crate::engine) fn system_changes(&self) -> watch::Receiver<u64> {
         self.publication.system_changes.subscribe()
     }
 
+    /// A counter that rises whenever a change to system records is published.
     pub(in crate::engine) fn system_change_count(&self) -> u64 {
         *self.publication.system_changes.borrow()
     }
 
-    /// Releases what snapshots keep of databases that were dropped, replaced or locked.
+    /// Makes all read snapshots release their versions of databases that were dropped, replaced, locked or found
+    /// damaged. Those versions would keep the files open, and a tenant's key in memory.
     pub(crate) fn forget_closed_versions(&self) {
         self.publication.snapshots.lock().forget_closed();
     }

@@ -1,4 +1,4 @@
-//! The storage quotas of tenants. Only the leader enforces them, by its own files.
+//! The storage quotas of tenants. Only the leader enforces them, and it measures a tenant's size in its own files.
 
 use std::{
     sync::Arc,
@@ -15,37 +15,42 @@ use crate::{
     instance::{DatabaseInstance, rewrite::compact},
 };
 
-/// How long a measurement holds. A tenant can exceed its quota by what it writes in this time.
-const MEASUREMENT_LIFE: Duration = Duration::from_millis(250);
+/// How long a measurement of a tenant's size is reused. A tenant can exceed its quota by what it writes in this time.
+const MEASUREMENT_MAX_AGE: Duration = Duration::from_millis(250);
 
-/// How long after a refused write the tenant's deletes are followed by compactions.
+/// For this long after a write was refused for the quota, the tenant's databases are compacted when they change, so
+/// that deletes free space.
 const COMPACTING_TIME: Duration = Duration::from_mins(10);
 
-/// Those compactions pause this many times as long as the last one took.
+/// After a compaction for the quota, the database's next one waits this many times as long as the compaction took. So a
+/// database is compacted at most a tenth of the time.
 const PAUSE_FACTOR: u32 = 9;
 
 /// The last comparison of a tenant's size with its quota.
 #[derive(Clone)]
 pub struct Measurement {
     taken: Instant,
-    /// Absent while the tenant is within its quota.
+    /// The error for writes that add data; `None` while the tenant is within its quota.
     refusal: Option<DocumentError>,
 }
 
 /// The last compaction of a database whose tenant was over its quota.
 #[derive(Clone, Copy)]
 pub struct Compaction {
+    /// The database's log position when the compaction began. Another compaction is useful only after later writes.
     writes_end: u64,
+    /// The earliest time for the next compaction.
     rests_until: Instant,
 }
 
-/// While it exists, this member doesn't enforce a tenant's quota.
+/// A guard that suspends a tenant's storage quota on this member until it is dropped.
 #[derive(Debug)]
 pub struct QuotaWaiver {
     _held: Arc<()>,
 }
 
-/// Replaces any earlier waiver for this tenant.
+/// Suspends a tenant's quota on this member until the returned waiver is dropped. Any earlier waiver for the tenant
+/// loses its effect.
 pub fn waive_quota(databases: &Databases, tenant: TenantId) -> QuotaWaiver {
     let held = Arc::new(());
     *databases.key_state(tenant).quota_waiver.lock() = Arc::downgrade(&held);
@@ -58,6 +63,8 @@ pub fn tenant_bytes(databases: &Databases, tenant: TenantId) -> u64 {
     slots.iter().map(|slot| bytes_of(databases, slot)).sum()
 }
 
+/// About how many bytes the documents and indexes of one database take. An open database is measured. For one that is
+/// closed, locked or unreadable, the size comes from its note.
 fn bytes_of(databases: &Databases, slot: &DatabaseSlot) -> u64 {
     let measured = slot.instance().and_then(|instance| stored_bytes(&databases.published(instance)).ok());
     measured.unwrap_or_else(|| {
@@ -66,17 +73,19 @@ fn bytes_of(databases: &Databases, slot: &DatabaseSlot) -> u64 {
     })
 }
 
-/// Checks that a database may grow.
+/// Checks that the quota of a database's tenant allows a write that adds data. A database that belongs to no tenant
+/// always passes.
 ///
 /// # Errors
-/// `DiskFull`: it is a tenant's that has reached its quota.
+/// `DiskFull` with the code `TenantQuotaExceeded` if the tenant has reached its quota; the tenant's record can't be
+/// read.
 pub fn check_quota(databases: &Databases, database: DatabaseId) -> Result<(), StorageError> {
     let Ok(slot) = databases.map().get(database) else { return Ok(()) };
     let Some(key_state) = slot.lock().map(|lock| &lock.key_state) else { return Ok(()) };
     if key_state.quota_waiver.lock().strong_count() > 0 {
         return Ok(());
     }
-    let known = key_state.measurement.lock().clone().filter(|known| known.taken.elapsed() < MEASUREMENT_LIFE);
+    let known = key_state.measurement.lock().clone().filter(|known| known.taken.elapsed() < MEASUREMENT_MAX_AGE);
     let measurement = match known {
         Some(known) => known,
         None => {
@@ -87,6 +96,8 @@ pub fn check_quota(databases: &Databases, database: DatabaseId) -> Result<(), St
     measurement.refusal.map_or(Ok(()), |refusal| Err(StorageError::DiskFull(refusal)))
 }
 
+/// Compares the size of all databases of the tenant that owns `database` with that tenant's quota. A quota of 0 means
+/// no limit.
 fn measure(databases: &Databases, database: DatabaseId) -> Result<Measurement, StorageError> {
     let tenants = databases.tenant_records(&databases.state(ADMIN)?)?;
     let name = databases.name(database).unwrap_or_default();
@@ -102,8 +113,8 @@ fn measure(databases: &Databases, database: DatabaseId) -> Result<Measurement, S
     Ok(Measurement { taken: Instant::now(), refusal })
 }
 
-/// Compacts a database that has changed while its tenant is over its quota. Deleted documents would otherwise count until later
-/// writes cause a compaction, and those writes are refused. Blocks.
+/// Compacts a database that has changed while its tenant is over its quota. Deleted documents count towards the quota
+/// until a compaction removes them. RocksDB would compact only after more writes, and those writes are refused. Blocks.
 pub(super) fn compact_if_over_quota(slot: &DatabaseSlot, instance: &DatabaseInstance) {
     let Some(lock) = slot.lock() else { return };
     let is_over = |last: &Measurement| last.refusal.is_some() && last.taken.elapsed() < COMPACTING_TIME;

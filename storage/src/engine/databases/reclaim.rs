@@ -1,7 +1,10 @@
-//! Gives the space of dropped collections, dropped indexes, trimmed events and deleted documents back to the disk, and removes
-//! the dead keys that slow scans down. RocksDB would only do so when enough later writes cause a compaction.
+//! Compacts databases to give the space of dropped collections, dropped indexes, trimmed events and deleted documents
+//! back to the disk, and to remove the dead keys that slow scans down. RocksDB would do so only when enough later
+//! writes cause a compaction.
 //!
-//! Dead ranges follow from the catalog, so work on them that a stop has interrupted is found again.
+//! A *dead range* is a range of keys that belongs to nothing that still exists. Dead ranges are derived from the
+//! catalog, so work that a shutdown has interrupted is found again after the restart. A *dead key* is a deleted or
+//! replaced key that scans still have to step over.
 
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
@@ -23,28 +26,32 @@ use crate::{
     },
 };
 
-/// Less is not worth a compaction.
+/// A dead range or a database with fewer bytes is not worth a compaction.
 const MIN_BYTES: u64 = 1 << 20;
 
-/// Nor is less than this part of a database, because its live neighbours are rewritten too.
+/// A dead range is compacted only if it takes at least `1 / MIN_SHARE` of its database, because the compaction also
+/// rewrites the live data in the same files.
 const MIN_SHARE: u64 = 16;
 
-/// The size of RocksDB's first level. A flushed file spans all keys, so any compaction rewrites up to this much. A smaller
-/// database has no further level, whose compactions would remove its deleted documents.
+/// The size of RocksDB's first level. A flushed file spans all keys, so compacting any range rewrites up to this many
+/// bytes of other data. A smaller database has no further level, and so no compactions between levels that would remove
+/// its deleted documents.
 const FIRST_LEVEL_BYTES: u64 = 256 << 20;
 
 /// Compacting this many bytes takes about as long as stepping over one dead key.
 const BYTES_PER_SKIP: u64 = 8;
 
 impl Databases {
-    /// Compacts the dead ranges of the databases that may have new ones. Blocks, until [`Self::end_rewrites`].
+    /// Frees disk space in all open databases. Compacts new dead ranges, small databases that consist mostly of deleted
+    /// keys, and the databases of tenants that are over their quota. Blocks; [`Self::end_rewrites`] cancels the
+    /// compactions.
     pub(crate) fn reclaim_space(&self) {
         for slot in self.slots() {
             let Some(instance) = slot.instance() else { continue };
             if instance.take_deleted_ranges()
                 && let Err(error) = self.reclaim(&instance)
             {
-                // A failing disk also fails the next write, which stops the member.
+                // Logging is enough here: a failing disk also fails the next write, which stops the member.
                 tracing::debug!(%error, "the space of dropped data was not reclaimed");
             }
             if is_mostly_deleted(&instance) {
@@ -54,8 +61,11 @@ impl Databases {
         }
     }
 
-    /// Compacts the collections and indexes whose scans have spent as much time on dead keys as a compaction takes. An old
-    /// collection then costs at most about twice what the best schedule would. Blocks, until [`Self::end_rewrites`].
+    /// Compacts the collections and indexes whose scans have spent as much time on stepping over dead keys as a
+    /// compaction would take. With this rule, scans and compactions together cost at most about twice as much as with
+    /// the best possible schedule.
+    ///
+    /// Compacts nothing while the disk is short of space. Blocks; [`Self::end_rewrites`] cancels the compactions.
     pub(crate) fn compact_dead_keys(&self) {
         let min_skips = self.options.thresholds.compaction_skips;
         let slowed = std::mem::take(&mut *self.opener.slowed.lock());
@@ -64,6 +74,7 @@ impl Databases {
             let Some(instance) = slot.ok().and_then(|slot| slot.instance()) else { continue };
             for (range, skips) in instance.dead_keys().skipped_ranges(min_skips) {
                 let own_bytes = approximate_size(instance.db(), &range.start, &range.end).unwrap_or(0);
+                // Estimate what the compaction would write: the memtables, the range, and the first level.
                 let bytes = instance.memory() + instance.size_on_disk().min(own_bytes + FIRST_LEVEL_BYTES);
                 if skips >= min_skips + bytes / BYTES_PER_SKIP && !self.is_stopping() {
                     compact_range(instance.db(), &range);
@@ -73,11 +84,11 @@ impl Databases {
         }
     }
 
-    /// Rewrites the files of a collection and its indexes on this member, without what was deleted. Returns the freed bytes;
-    /// `None` if it doesn't exist. Blocks.
+    /// Rewrites the files of a collection and its indexes on this member, without the data that was deleted. Returns
+    /// the number of freed bytes; `None` if the collection doesn't exist. Blocks.
     ///
     /// # Errors
-    /// The database does not exist, or the disk fails.
+    /// The database does not exist or is locked, or the disk fails.
     pub fn compact(&self, database: DatabaseId, collection: &str) -> Result<Option<u64>, StorageError> {
         let state = self.state(database)?;
         let Some(id) = state.collection(collection)?.map(|record| CollectionId(record.id)) else {
@@ -85,6 +96,7 @@ impl Databases {
         };
         let instance = state.instance.clone();
         let catalog = state.catalog().collection(id);
+        // The state is a RocksDB snapshot, which would make the compactions keep what is deleted from now on.
         drop(state);
         let before = instance.size_on_disk();
         let entries = catalog.entry_prefixes();
@@ -96,11 +108,12 @@ impl Databases {
         Ok(Some(before.saturating_sub(instance.size_on_disk())))
     }
 
+    /// Compacts the dead ranges of one database that are large enough to be worth it.
     fn reclaim(&self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {
         if instance.size_on_disk() < MIN_BYTES {
             return Ok(());
         }
-        // Released before the compactions.
+        // The state is a temporary, so that its RocksDB snapshot is released before the compactions.
         let ranges = dead_ranges(&State::written(instance.clone()))?;
         for range in ranges {
             let bytes = approximate_size(instance.db(), &range.start, &range.end)
@@ -113,7 +126,8 @@ impl Databases {
     }
 }
 
-/// Whether a small database has deleted more keys than it has left.
+/// Whether a database smaller than RocksDB's first level has had at least as many keys deleted as it has left. A result
+/// of true resets the count of deletions, so the caller must then compact the database.
 fn is_mostly_deleted(instance: &DatabaseInstance) -> bool {
     instance.dead_keys().take_deletions(|| {
         let is_small = (MIN_BYTES..FIRST_LEVEL_BYTES).contains(&instance.size_on_disk());
@@ -123,7 +137,7 @@ fn is_mostly_deleted(instance: &DatabaseInstance) -> bool {
     })
 }
 
-/// The ranges of keys that belong to no collection, no index and no event that is kept.
+/// Returns the ranges of keys that belong to no existing collection or index, and to no retained event.
 fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
     let collections: BTreeSet<u32> = state.collections()?.iter().map(|record| record.id).collect();
     let indexes = state
@@ -139,6 +153,8 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         .map(|index| index.id.0)
         .collect();
     let mut ranges = Vec::new();
+    // The events of inserts share their documents with the collection. So the documents of a sharing collection stay
+    // live even after a drop, except for the ranges that the events have released.
     let mut sharing = BTreeSet::new();
     for collection in shared::sharing_collections(state)? {
         ranges.extend(shared::released_ranges(state, collection)?);
@@ -151,6 +167,7 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         (Key::SEARCH_ENTRIES, &search_indexes),
         (Key::SEQUENCES, &collections),
     ] {
+        // The keys of each kind are sorted by id, so the gaps between the live ids are the dead ranges.
         let key = |id: u32| [kind, &id.to_be_bytes()].concat();
         let mut from = 0;
         for &id in live.iter().chain(&[u32::MAX]) {
@@ -194,7 +211,8 @@ mod tests {
                 &[doc! {"_id": id, "noise": Binary { subtype: BinarySubtype::Generic, bytes }}],
             ));
         }
-        // All but one of the documents of `a` outlive their events.
+        // Trim the events, which would keep the documents of a dropped collection alive. Only the one document that is
+        // inserted into `a` afterwards keeps its event.
         for trim in node.due_trims(i64::MAX) {
             node.run(Action::TrimEvents(trim));
         }

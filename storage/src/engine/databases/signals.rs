@@ -1,4 +1,4 @@
-//! How the engine tells the member's tasks about tenants, so that none of them has to poll.
+//! The signals by which the engine notifies the member's tasks of changes to tenants, so that no task has to poll.
 
 use std::{
     collections::BTreeSet,
@@ -9,36 +9,37 @@ use coffer_keyring::TenantId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-/// The signals of all tenants.
+/// The notifications about tenants. All tenants of an engine share one instance.
 #[derive(Default)]
 pub struct Signals {
-    /// The tenants whose keys somebody needs.
+    /// The tenants whose keys are needed and must be fetched.
     pub wanted: TenantQueue,
-    /// The tenants whose state or backlog has changed.
+    /// The tenants whose state or backlog may have changed, for the member's tenant supervisor to review.
     pub changed: TenantQueue,
-    /// Changes when any database is locked, unlocked, found damaged or repaired.
+    /// Changes with any tenant's key, and when any database is locked, unlocked, found damaged or repaired.
     pub any_change: watch::Sender<()>,
-    /// Notified when the damage of a database changes.
+    /// Wakes the repair task when a database is found damaged, or its repair reaches another stage.
     pub damage: Notify,
 }
 
-/// Tenants that wait for the attention of one task.
+/// A set of tenants that wait to be handled by a single consumer task. A tenant is in the set at most once.
 #[derive(Default)]
 pub struct TenantQueue {
     tenants: Mutex<BTreeSet<TenantId>>,
     added: Notify,
+    /// Whether `take` was ever called.
     has_consumer: AtomicBool,
 }
 
 impl TenantQueue {
-    /// Adds a tenant, unless it is already waiting.
+    /// Adds a tenant and wakes the consumer, unless the tenant is already waiting.
     pub fn add(&self, tenant: TenantId) {
         if self.tenants.lock().insert(tenant) {
             self.added.notify_one();
         }
     }
 
-    /// Waits until there may be a tenant to take.
+    /// Waits until a tenant is added. The queue can still be empty afterwards, if that tenant was already taken.
     pub async fn added(&self) {
         self.added.notified().await;
     }
@@ -48,13 +49,14 @@ impl TenantQueue {
         self.tenants.lock().is_empty()
     }
 
-    /// Takes all waiting tenants.
+    /// Removes and returns all waiting tenants, and notes that the queue has a consumer.
     pub fn take(&self) -> BTreeSet<TenantId> {
         self.has_consumer.store(true, Ordering::Relaxed);
         std::mem::take(&mut self.tenants.lock())
     }
 
-    /// Whether any task takes tenants from the queue. Without one, as in a restore, waiting for its work is pointless.
+    /// Whether a task has ever taken tenants from this queue. An engine without such a task, as in a restore, must not
+    /// wait for a queued tenant to be handled.
     pub(super) fn has_consumer(&self) -> bool {
         self.has_consumer.load(Ordering::Relaxed)
     }

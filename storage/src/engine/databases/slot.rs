@@ -1,14 +1,14 @@
-//! A database of this member, open or idle.
+//! The slot of one database on this member, which exists whether the database is open or closed.
 //!
-//! Open instances use memory, and opening hundreds of them makes a start slow. Idle ones are therefore closed, and
-//! reopened on access. Information that is often needed of all databases comes from a note: log position, statistics,
-//! newest log time. The checkpoint record contains the notes, so that a start opens only the necessary databases.
+//! Open instances use memory, and opening hundreds of them makes a start slow. Idle databases are therefore closed, and
+//! reopened on access. What is often needed of all databases comes from a summary, the *note*: log position, statistics
+//! and newest log time. The checkpoint record contains the notes, so that a start opens only the necessary databases.
 //!
 //! Invariants:
-//! - While a database is closed, all its data is in files, nobody uses a view of it, and it has no pending work.
-//!   Its note says when documents or events expire.
-//! - Views of the member's state that are created while it is closed are pinned before anything is written to it.
-//! - After it was closed permanently, it is not opened again: its keys may be destroyed, or its directory reused.
+//! - While a database is closed for being idle, all its data is in files, nobody uses a view of it, and it has no
+//!   pending work. Its note says when documents or events expire.
+//! - A view that is requested while the database is closed is pinned before anything is written to the database.
+//! - A database that was closed permanently is never opened again: its keys may be destroyed, or its directory reused.
 
 use std::sync::{
     Arc, OnceLock, Weak,
@@ -29,40 +29,44 @@ use crate::{
 pub struct DatabaseSlot {
     id: DatabaseId,
     state: RwLock<SlotState>,
-    /// The number of checks since the last use.
+    /// The number of idle checks, which run once a minute, since the database was last used.
     idle_checks: AtomicU32,
-    /// The same for the more frequent checks while too many are open.
+    /// The number of checks since the last use that ran because too many databases were open. These checks are much
+    /// more frequent than the idle checks.
     crowded_checks: AtomicU32,
-    /// Held while its files are rewritten.
+    /// Held while the database's files are rewritten under a new key.
     rewrite: Mutex<()>,
-    /// If it is a tenant's.
+    /// The lock state and the backlog of a tenant's database; empty for other databases.
     lock: OnceLock<Lock>,
 }
 
 struct SlotState {
+    /// `None` while the database is closed.
     instance: Option<Arc<DatabaseInstance>>,
-    /// The last recorded position. An open database can be further.
+    /// The last recorded log position and statistics. An open database can have later writes.
     note: CheckpointDatabase,
-    /// Views taken while it was closed.
+    /// The views that were requested while the database was closed. They are pinned when it is opened.
     awaited: Vec<Weak<LatePin>>,
-    /// The cell of the instance that a lock has unloaded. Readers can keep that instance open for a while.
+    /// Refers to the instance that [`DatabaseSlot::unload`] has removed, for as long as readers keep that instance's
+    /// RocksDB open.
     unloaded: Weak<RemainsCell>,
+    /// Whether the database is closed permanently: it was dropped or replaced by a snapshot, or the member shuts down.
     is_closed: bool,
 }
 
 impl DatabaseSlot {
-    /// An open database.
+    /// Creates the slot of a database that is already open.
     pub fn open(instance: Arc<DatabaseInstance>) -> Self {
         let note = CheckpointDatabase { database_id: instance.id().0, ..CheckpointDatabase::default() };
         Self::new(note, Some(instance))
     }
 
-    /// A closed database, described by `note`.
+    /// Creates the slot of a closed database, which `note` describes.
     pub fn closed(note: CheckpointDatabase) -> Self {
         Self::new(note, None)
     }
 
-    /// A tenant's database, described by `note`: closed and locked.
+    /// Creates the slot of a tenant's database, which `note` describes. The database starts closed and locked.
     pub(crate) fn locked(note: CheckpointDatabase, key_state: Arc<TenantKeyState>) -> Self {
         Self { lock: Lock::new(key_state, note.backlog.unwrap_or_default()).into(), ..Self::closed(note) }
     }
@@ -86,43 +90,51 @@ impl DatabaseSlot {
         self.id
     }
 
-    /// Its lock, if it is a tenant's.
+    /// The lock state of a tenant's database, locked or not; `None` if the database belongs to no tenant. This takes no
+    /// mutex.
     pub(crate) fn lock(&self) -> Option<&Lock> {
         self.lock.get()
     }
 
+    /// Makes the database a tenant's, by giving it a lock state. Panics if it already has one.
     pub(super) fn convert(&self, lock: Lock) {
-        assert!(self.lock.set(lock).is_ok(), "a database is converted once");
+        assert!(self.lock.set(lock).is_ok(), "the database to convert already belongs to a tenant");
     }
 
-    /// Whether it is a tenant's that this member can't serve now.
+    /// Whether this is a tenant's database that this member can't serve now, for example without the tenant's key.
     pub fn is_locked(&self) -> bool {
         self.lock().is_some_and(Lock::is_locked)
     }
 
-    /// Whether it is locked, and asking for its tenant's key would not change that.
+    /// Whether fetching the tenant's key would not make the database available: it is damaged, or it is locked because
+    /// the key service has not granted the key.
     pub fn is_refused(&self) -> bool {
         self.is_damaged() || self.lock().is_some_and(|lock| lock.is_locked() && !lock.is_opening())
     }
 
-    /// Whether it is a tenant's whose files are damaged on this member.
+    /// Whether this is a tenant's database whose files are damaged on this member.
     pub fn is_damaged(&self) -> bool {
         self.lock().is_some_and(|lock| lock.damage.is_found())
     }
 
-    /// Whether `error`, which its files have caused, takes only this database out of service instead of stopping the member.
+    /// Marks a tenant's database as damaged if `error` shows that one of its files is corrupted or unreadable.
+    ///
+    /// Returns true if the database is damaged now, so that the error must not stop the member. Always returns false
+    /// for a database that belongs to no tenant.
     pub fn absorbs(&self, error: &StorageError) -> bool {
         self.lock().is_some_and(|lock| lock.damage.absorbs(error))
     }
 
-    /// Whether RocksDB has its files open, if only for the last reader of an unloaded instance.
+    /// Whether RocksDB has the database's files open, if only for the last reader of an unloaded instance.
     pub fn has_open_files(&self) -> bool {
         let state = self.state.read();
         state.instance.is_some() || state.unloaded.strong_count() > 0
     }
 
-    /// As [`DatabaseSlot::instance`], but only if its note doesn't tell all its background work: it has such work now, or was
-    /// written since. So looking for work costs little for each database that is merely open.
+    /// Returns the open, unlocked instance only if the note can't say what background work is due: the note has no
+    /// statistics, as with pending work, or the database was written after the note was taken.
+    ///
+    /// Searches for background work use this, so that they don't read every database that is merely open.
     pub fn instance_beyond_note(&self) -> Option<Arc<DatabaseInstance>> {
         let state = self.state.read();
         let instance = state.instance.as_ref()?;
@@ -130,13 +142,13 @@ impl DatabaseSlot {
         (!is_noted && !self.is_locked()).then(|| instance.clone())
     }
 
-    /// Whether it was written before, and its next use has to open it.
+    /// Whether the database is closed and has been written before, so that its next use has to open existing files.
     pub fn is_closed_with_files(&self) -> bool {
         let state = self.state.read();
         state.instance.is_none() && state.note.writes_end > 0
     }
 
-    /// About how many bytes its files have, with its unflushed writes and its backlog.
+    /// The approximate size of the database in bytes: its files, its unflushed writes and its backlog.
     pub fn size(&self) -> u64 {
         let own = match self.loaded() {
             Some(instance) => instance.size_on_disk() + instance.memory(),
@@ -145,82 +157,97 @@ impl DatabaseSlot {
         own + self.lock().map_or(0, |lock| lock.backlog().bytes())
     }
 
-    /// The instance, if it is open and not locked.
+    /// The instance, if the database is open and not locked. This call doesn't count as a use that keeps the database
+    /// open.
     pub fn instance(&self) -> Option<Arc<DatabaseInstance>> {
         self.loaded().filter(|_| !self.is_locked())
     }
 
-    /// The instance, also of a locked database: not for requests.
+    /// The instance if the database is open, even while it is locked. Requests must not be served from the result.
     pub fn loaded(&self) -> Option<Arc<DatabaseInstance>> {
         self.state.read().instance.clone()
     }
 
-    /// Runs `work` with the loaded instance, if there is one. None is opened meanwhile.
+    /// Runs `work` with the loaded instance, or with `None` if the database is closed. The database is neither opened
+    /// nor closed until `work` returns, so `work` can safely handle the files of a closed database.
     pub fn without_opening<T>(&self, work: impl FnOnce(Option<&Arc<DatabaseInstance>>) -> T) -> T {
         work(self.state.read().instance.as_ref())
     }
 
-    /// One more than the index of the last entry that it has applied.
+    /// One more than the index of the last entry that was applied to the database. Sections in the backlog don't count.
     pub fn applied_end(&self) -> u64 {
         let state = self.state.read();
         state.instance.as_ref().map_or(state.note.writes_end, |instance| instance.writes_end())
     }
 
-    /// One more than the index of the last entry that wrote to it, also to its backlog.
+    /// One more than the index of the last entry that wrote to the database or to its backlog.
     pub fn writes_end(&self) -> u64 {
-        // In this order: a backlog is cleared after it was applied.
+        // Read the backlog before the instance. A backlog is cleared after it was applied, so the other order could
+        // miss its writes in both places.
         let backlog_end = self.lock().map_or(0, |lock| {
             let backlog = lock.backlog();
-            // Until it is isolated, a damaged database may have its newest writes in the log alone.
+            // Until a damaged database is isolated, its newest writes may be in the log alone. `wall_end` covers them,
+            // because it advances with every section.
             backlog.end().max(if lock.awaits_isolation() { backlog.note().wall_end } else { 0 })
         });
         backlog_end.max(self.applied_end())
     }
 
-    /// Takes the instance of a locked database out, which was flushed up to its note or is damaged.
+    /// Removes the instance of a locked database from the slot and returns it; `None` if the database is not open.
+    /// Unflushed writes are lost, so the caller must have flushed it and updated the note, unless the database is
+    /// damaged or of no further use.
+    ///
+    /// # Panics
+    /// The database is not locked.
     pub fn unload(&self) -> Option<Arc<DatabaseInstance>> {
-        assert!(self.is_locked(), "nobody writes to it any more");
+        assert!(self.is_locked(), "only a locked database may be unloaded, because nobody writes to it");
         let mut state = self.state.write();
         let instance = state.instance.take()?;
         state.unloaded = instance.remains_cell();
         Some(instance)
     }
 
-    /// As [`DatabaseSlot::instance`], for uses that keep the database open. Never blocks: returns none while it is
-    /// being opened or closed.
+    /// Returns the instance if the database is open and not locked, and counts the call as a use that keeps the
+    /// database open. Never blocks: returns `None` while another thread opens, closes or otherwise changes the slot.
     pub fn used_instance(&self) -> Option<Arc<DatabaseInstance>> {
         self.note_use();
         self.state.try_read()?.instance.clone().filter(|_| !self.is_locked())
     }
 
-    /// Keeps it open for a while.
+    /// Records a use of the database, which postpones closing it as idle.
     pub fn note_use(&self) {
         self.idle_checks.store(0, Ordering::Relaxed);
         self.crowded_checks.store(0, Ordering::Relaxed);
     }
 
-    /// Whether it has a backlog, or work for which it stays open. Such a database has no statistics.
+    /// Whether the database must be opened even without a request: it has a backlog to apply, or it has data and its
+    /// note has no statistics. A note lacks them if there is pending work, such as an index build.
     pub fn has_work(&self) -> bool {
         let applied_end = self.applied_end();
         self.writes_end() > applied_end || (applied_end > 0 && self.note().closed_stats.is_none())
     }
 
-    /// Waits for and excludes rewrites of its files. [`DatabaseSlot::close`] cancels a running rewrite.
+    /// Waits for a running rewrite of the database's files, and excludes other rewrites while the guard lives.
+    /// [`DatabaseSlot::close`] cancels a running rewrite.
     pub fn rewrite_turn(&self) -> MutexGuard<'_, ()> {
         self.rewrite.lock()
     }
 
-    /// Its last recorded position.
+    /// The database's note: its last recorded log position and statistics. An open database can have later writes.
     pub fn note(&self) -> CheckpointDatabase {
         self.state.read().note
     }
 
-    /// Updates the recorded position of an open database.
+    /// Replaces the database's note unconditionally. Callers without the structure lock use
+    /// [`DatabaseSlot::advance_note`].
     pub fn set_note(&self, note: CheckpointDatabase) {
         self.state.write().note = note;
     }
 
-    /// The same without the lock of the structure: a later note stays. Returns false if `instance` is no longer the loaded one.
+    /// Stores `note`, which was taken from `instance`, if it is further than the current note. This needs no structure
+    /// lock, because a concurrent caller's newer note is never overwritten.
+    ///
+    /// Returns false, and stores nothing, if `instance` is no longer the loaded instance.
     pub fn advance_note(&self, instance: &Arc<DatabaseInstance>, note: CheckpointDatabase) -> bool {
         let mut state = self.state.write();
         let is_loaded = state.instance.as_ref().is_some_and(|loaded| Arc::ptr_eq(loaded, instance));
@@ -230,22 +257,25 @@ impl DatabaseSlot {
         is_loaded
     }
 
-    /// Counts a check, and returns their number since the last use; `None` if it is closed.
+    /// Counts one idle check, and returns the number of idle checks since the last use; `None` if the database is
+    /// closed.
     pub fn count_idle_check(&self) -> Option<u32> {
         self.state.read().instance.as_ref()?;
         Some(self.idle_checks.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
-    /// As [`DatabaseSlot::count_idle_check`], while too many are open.
+    /// Counts one of the checks that run while too many databases are open, and returns the number of such checks since
+    /// the last use.
     pub fn count_crowded_check(&self) -> u32 {
         self.crowded_checks.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// The instance, which `open` opens if necessary.
+    /// Returns the instance, and calls `open` with the note if the database is closed. Other users of the slot wait
+    /// meanwhile. `for_backlog` allows opening a locked database, to apply its backlog.
     ///
     /// # Errors
-    /// Those of `open`; `RolledBack` if its files are older than recorded; `DatabaseNotFound` after
-    /// [`DatabaseSlot::close`]; `Locked` if it is damaged, or locked and not opened `for_backlog`.
+    /// The errors of `open`; `RolledBack` if the files are older than the note; `DatabaseNotFound` after
+    /// [`DatabaseSlot::close`]; `Locked` if the database is damaged, or locked and not opened `for_backlog`.
     pub fn reopen(
         &self,
         for_backlog: bool,
@@ -266,7 +296,8 @@ impl DatabaseSlot {
         }
         let instance = open(&state.note)?;
         instance.check_reaches(state.note.writes_end)?;
-        // Nobody has used the instance yet.
+        // Pin the waiting views before anybody can write to the instance, so that they show the state in which the
+        // database was closed.
         for view in state.awaited.drain(..).filter_map(|view| view.upgrade()) {
             view.pin(&instance)?;
         }
@@ -274,7 +305,8 @@ impl DatabaseSlot {
         Ok(instance)
     }
 
-    /// Closes the instance until the next access. Returns false if it is in use, or has changes that `note` lacks.
+    /// Closes the instance until the next access, and stores `note` to describe it. Returns false, and changes nothing,
+    /// if the instance is already closed, is in use, or has writes that are unflushed or later than `note`.
     pub fn close_idle(&self, note: CheckpointDatabase) -> bool {
         let mut state = self.state.write();
         let is_free = state.instance.as_ref().is_some_and(|instance| {
@@ -285,13 +317,14 @@ impl DatabaseSlot {
         });
         if is_free {
             state.note = note;
-            // Under the lock, so that the next access finds it closed.
+            // Close RocksDB under the slot's lock, so that the next access can't open the same files while they are
+            // still in use.
             drop(state.instance.take());
         }
         is_free
     }
 
-    /// Closes it permanently, without a flush.
+    /// Closes the database permanently, without a flush. Its instance rejects all further calls.
     pub fn close(&self) {
         let mut state = self.state.write();
         state.is_closed = true;
@@ -300,10 +333,14 @@ impl DatabaseSlot {
         }
     }
 
-    /// As [`DatabaseSlot::close`], if its files are among the `remains` and removed with them.
+    /// Closes the database permanently because its files are about to be deleted, and waits for a running rewrite to
+    /// end.
+    ///
+    /// `remains` is the directory to delete, which contains these files. If RocksDB is still open, it gets a reference
+    /// to `remains`, so that the directory stays until RocksDB, which writes there while closing, is done.
     pub fn end(&self, remains: &Arc<Remains>) {
         self.close();
-        // Closing aborts a rewrite of its files.
+        // Closing has aborted any rewrite of the files. Wait until that rewrite has returned.
         drop(self.rewrite_turn());
         let state = self.state.read();
         let cell = state
@@ -315,10 +352,11 @@ impl DatabaseSlot {
         }
     }
 
-    /// Pins `view` to the current state: now, or before the next write.
+    /// Pins `view` to the database's current state. A closed database is not opened for this: the view is pinned when
+    /// the database is next opened, before any write.
     ///
     /// # Errors
-    /// The database is permanently closed.
+    /// The database is permanently closed, or its instance can no longer be read.
     pub fn pin(&self, view: &Arc<LatePin>) -> Result<(), StorageError> {
         let mut state = self.state.write();
         if state.is_closed {
@@ -335,25 +373,25 @@ impl DatabaseSlot {
     }
 }
 
-/// A state that is pinned immediately if the database is open, otherwise when it is opened: nothing can change it
-/// before.
+/// A view of a database's state that doesn't require opening the database. The view is pinned at once if the database
+/// is open, and otherwise when it is opened. The state is the same either way, because a closed database can't change.
 #[derive(Default)]
 pub struct LatePin(OnceLock<(Arc<DatabaseInstance>, Pinned)>);
 
 impl LatePin {
-    /// Pins the current state, on the first call.
+    /// Pins the current state of `instance`. Does nothing if a state is already pinned.
     ///
     /// # Errors
     /// The instance is closed.
     pub fn pin(&self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {
         if self.0.get().is_none() {
-            // The caller holds the database's lock.
+            // The caller holds the slot's lock, so no other thread has set the pin since the check above.
             drop(self.0.set((instance.clone(), instance.pin()?)));
         }
         Ok(())
     }
 
-    /// The pinned state, if there is one yet.
+    /// The instance and its pinned state; `None` while the database has not been opened yet.
     pub fn get(&self) -> Option<(&Arc<DatabaseInstance>, &Pinned)> {
         self.0.get().map(|(instance, pinned)| (instance, pinned))
     }

@@ -1,9 +1,10 @@
-//! All databases as they were after one entry.
+//! Read snapshots: consistent views of all databases as they were after one log entry, as transactions need them. They
+//! are unrelated to the snapshots that Raft sends to other members.
 //!
-//! Taking a snapshot pins nothing. A version is kept when a later one is published, so a snapshot costs only as much as
-//! the databases that change during its life.
+//! Taking a read snapshot pins nothing. A snapshot gets a database's version only when a later version is published, so
+//! it costs only as much as the databases that change while it exists.
 //!
-//! Invariant: if a snapshot has kept a version of a database, so have all that were taken before it.
+//! Invariant: if a snapshot has kept a version of a database, so have all snapshots that were taken before it.
 
 use std::{
     collections::{HashMap, VecDeque, hash_map::Entry},
@@ -25,24 +26,26 @@ use crate::{
     instance::{DatabaseInstance, Key, Version},
 };
 
-/// All databases as they were after one entry.
+/// A consistent view of all databases as they were after one log entry.
 pub struct ReadSnapshot {
     index: u64,
+    /// The earlier states of the databases that have changed since the snapshot was taken. Other databases are read in
+    /// their published state.
     kept: Mutex<HashMap<DatabaseId, State>>,
 }
 
-/// The snapshots of a member, in the order in which they were taken.
+/// The read snapshots of a member, in the order in which they were taken.
 #[derive(Default)]
 pub struct ReadSnapshots(VecDeque<Weak<ReadSnapshot>>);
 
 impl ReadSnapshots {
-    /// Takes a snapshot. Its `index` may be earlier than the published one: databases that have changed since then
-    /// can't be read.
+    /// Returns a snapshot as of the entry `index`, and reuses the newest snapshot if that has the same index. `index`
+    /// may be earlier than the published index, but then the databases that have changed since can't be read.
     pub fn take(&mut self, index: u64) -> Arc<ReadSnapshot> {
         if let Some(last) = self.0.back().and_then(Weak::upgrade).filter(|last| last.index == index) {
             return last;
         }
-        // Before it grows, so that the cost is constant on average.
+        // Remove dropped snapshots only when the queue would have to grow, so that the cost is constant on average.
         if self.0.len() == self.0.capacity() {
             self.0.retain(|snapshot| snapshot.strong_count() > 0);
         }
@@ -51,15 +54,19 @@ impl ReadSnapshots {
         snapshot
     }
 
-    /// Releases the versions of databases that were dropped or replaced, whose files go with their last reader.
+    /// Makes all snapshots release their versions of closed instances, such as those of dropped or replaced databases.
+    /// The files of such an instance stay open until its last reader is gone.
     pub fn forget_closed(&self) {
         for snapshot in self.0.iter().filter_map(Weak::upgrade) {
             snapshot.kept().retain(|_, state| !state.instance.is_closed());
         }
     }
 
-    /// Gives the version that is no longer published to the snapshots that need it.
+    /// Gives `replaced`, the version of `instance` that a publication has just replaced, to every snapshot that has no
+    /// version of this database yet.
     pub fn keep(&mut self, instance: &Arc<DatabaseInstance>, replaced: &Arc<Version>) {
+        // Go from the newest snapshot to the oldest. Once one has a version of this database, all older ones have one
+        // too.
         let mut place = self.0.len();
         while let Some(before) = place.checked_sub(1) {
             place = before;
@@ -78,15 +85,17 @@ impl ReadSnapshots {
 }
 
 impl ReadSnapshot {
-    /// The index of its last entry.
+    /// The index of the last entry whose effect the snapshot contains.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// The state of the database with this name, or an empty one. Blocks.
+    /// Returns the state of the database `name` in this snapshot, or an empty state if there is no such database.
+    /// Blocks.
     ///
     /// # Errors
-    /// `SnapshotTooOld`; the disk fails.
+    /// `SnapshotTooOld` if this member no longer has the database as it was then; `Locked` if the database is locked;
+    /// the disk fails.
     pub fn read(&self, databases: &Databases, name: &str) -> Result<ReadState, StorageError> {
         match self.database_id(databases, name)? {
             Some(id) => self.state(databases, id).map(ReadState),
@@ -94,16 +103,19 @@ impl ReadSnapshot {
         }
     }
 
-    /// The database with this name. It may be younger than the snapshot, and is empty in it then.
+    /// Returns the id of the database that is called `name` now; `None` if there is none. The database may have been
+    /// created after the snapshot, and is empty in the snapshot then.
     ///
     /// # Errors
-    /// `SnapshotTooOld` if the snapshot's was dropped; the disk fails.
+    /// `SnapshotTooOld` if the snapshot had a database of this name that was dropped since; the disk fails.
     pub(crate) fn database_id(
         &self,
         databases: &Databases,
         name: &str,
     ) -> Result<Option<DatabaseId>, StorageError> {
         let now = databases.id(name);
+        // A database's id is the index of the entry that created it. If the name is unknown or its database is newer
+        // than the snapshot, the snapshot's own catalog shows whether an earlier database was dropped.
         if databases.names_index() > self.index && now.is_none_or(|id| id.0 > self.index) {
             let admin = self.state(databases, ADMIN)?;
             let entry = admin.get(&Key::database(name))?.map(|bytes| catalog_entry(&admin.instance, &bytes));
@@ -114,12 +126,13 @@ impl ReadSnapshot {
         Ok(now)
     }
 
-    /// A state without collections.
+    /// Returns a state without collections at the snapshot's index, which stands in for a database that doesn't exist.
+    /// It is a state of the admin database, which has no collections.
     pub(crate) fn empty_state(&self, databases: &Databases) -> Result<State, StorageError> {
         Ok(databases.state(ADMIN)?.at(self.index))
     }
 
-    /// The state of a database.
+    /// Returns the state of the database `id` in this snapshot, and opens the database if necessary.
     ///
     /// # Errors
     /// As [`ReadSnapshot::read`].
@@ -128,9 +141,11 @@ impl ReadSnapshot {
             Err(StorageError::DatabaseNotFound(_)) if id != ADMIN => return Err(too_old()),
             newest => newest?,
         };
-        // Looked up later: if `newest` is too new, its publication has kept the right one.
+        // Look for a kept version only after reading `newest`. If `newest` is too new, its publication has already
+        // given this snapshot the right version.
         let state = self.kept().get(&id).cloned().unwrap_or(newest);
-        // This member has received a snapshot from the leader, or the index was old when it was asked for.
+        // The right version is gone if the instance was closed or replaced by a snapshot from the leader, or if the
+        // database had already changed when this snapshot of an earlier index was taken.
         if state.writes_end() > self.index + 1 || state.instance.is_closed() {
             return Err(too_old());
         }
@@ -142,6 +157,7 @@ impl ReadSnapshot {
     }
 }
 
+/// The error for a read of a database whose version at the snapshot's index is no longer available.
 fn too_old() -> StorageError {
     let message =
         "this member no longer has the database as it was at that time: start again with a new snapshot";

@@ -1,12 +1,13 @@
-//! The directories of exports: the files of databases that this member is copying to another one.
+//! Manages the directories of *source snapshots*. A source snapshot holds the files of one database, as of one moment,
+//! while this member copies that database to another member.
 //!
 //! ```text
 //! data/<generation>/exports/<receiver>-<database>-<id>/files/     hard links to the database's files
 //! data/<generation>/exports/<receiver>-<database>-<id>/DURABLE    exists while `files` is complete and durable
 //! ```
 //!
-//! Invariant: exports are created, opened and deleted under the lock of the structure. A drop or a conversion deletes those of
-//! its database.
+//! Invariant: source snapshots are created, opened and deleted under the structure lock of `Databases`. Dropping or
+//! converting a database deletes its source snapshots.
 
 use std::{
     collections::HashMap,
@@ -25,30 +26,33 @@ use crate::{
     instance::opener::{create_dirs, list, remove_tree},
 };
 
-/// The directory of all exports, within the live generation.
+/// The directory of all source snapshots, within the live generation.
 pub const SOURCE_SNAPSHOTS_DIR: &str = "exports";
 
+/// The subdirectory of a source snapshot that holds the hard links.
 const FILES: &str = "files";
+/// An empty file that exists while a source snapshot is complete and durable.
 const MARKER: &str = "DURABLE";
 
-/// An export keeps the files that compactions have replaced, so one that nobody has read for this long is deleted.
+/// A source snapshot that nobody has read for this long is deleted, because its links keep files on the disk that
+/// compactions have replaced.
 const MAX_IDLE: Duration = Duration::from_hours(1);
 
-/// Identifies an export.
+/// Identifies a source snapshot, and gives its directory its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SourceSnapshotName {
-    /// The member that is being sent it.
+    /// The id of the member to which the database is being sent.
     pub receiver: u64,
-    /// The exported database.
+    /// The database that is being sent.
     pub database: DatabaseId,
-    /// Random, because two exports of a database differ.
+    /// A random number that distinguishes source snapshots of the same database, whose contents differ.
     pub id: u64,
 }
 
-/// When each export was last used, or first seen by this process.
+/// When each source snapshot was last used, or first seen by this process.
 pub(super) type SourceSnapshotUses = Mutex<HashMap<SourceSnapshotName, Instant>>;
 
-/// The exports of a member. All methods block.
+/// The source snapshots of a member. The methods block on the disk.
 pub struct SourceSnapshots<'a> {
     disk: &'a dyn Disk,
     uses: &'a SourceSnapshotUses,
@@ -56,16 +60,17 @@ pub struct SourceSnapshots<'a> {
 }
 
 impl SourceSnapshotName {
-    /// The name for a new export.
+    /// Creates the name for a new source snapshot, with a random id.
     ///
     /// # Errors
     /// The system has no random data.
     pub fn new(receiver: u64, database: DatabaseId) -> Result<Self, StorageError> {
         let id =
-            getrandom::u64().map_err(|error| StorageError::io("name an export", io::Error::other(error)))?;
+            getrandom::u64().map_err(|error| StorageError::io("name a source snapshot", io::Error::other(error)))?;
         Ok(Self { receiver, database, id })
     }
 
+    /// Parses the name of a source snapshot's directory; `None` if the name has another form.
     fn parse(name: &str) -> Option<Self> {
         let mut numbers = name.split('-').map(|number| u64::from_str_radix(number, 16).ok());
         Some(Self {
@@ -81,7 +86,8 @@ impl<'a> SourceSnapshots<'a> {
         Self { disk: &**databases.opener.disk(), uses: &databases.source_snapshot_uses, databases }
     }
 
-    /// Begins an export, and returns the path for its files, which doesn't exist yet.
+    /// Creates the directory of a new source snapshot. Returns the path of its subdirectory for the files, which the
+    /// caller must create. The caller holds the structure lock.
     ///
     /// # Errors
     /// The disk fails.
@@ -90,24 +96,25 @@ impl<'a> SourceSnapshots<'a> {
         Ok(self.path(name).join(FILES))
     }
 
-    /// The directory with the files of an export that was [kept](Exports::keep).
+    /// Returns the directory with the files of a source snapshot that [`Self::keep`] has made durable, and counts this
+    /// as a use.
     ///
     /// # Errors
-    /// There is none.
+    /// The source snapshot doesn't exist, or was never made durable.
     pub fn durable_dir(&self, name: SourceSnapshotName) -> Result<PathBuf, StorageError> {
         self.disk
             .metadata(&self.path(name).join(MARKER))
-            .map_err(|error| StorageError::io("find an export", error))?;
+            .map_err(|error| StorageError::io("find a source snapshot", error))?;
         self.note_use(name);
         Ok(self.path(name).join(FILES))
     }
 
-    /// Keeps an export from being deleted as idle.
+    /// Records a use of a source snapshot, so that it isn't deleted as idle.
     pub fn note_use(&self, name: SourceSnapshotName) {
         self.uses.lock().entry(name).and_modify(|used| *used = Instant::now());
     }
 
-    /// Deletes exports. The caller holds the lock of the structure.
+    /// Deletes the source snapshots for which `is_unwanted` returns true. The caller holds the structure lock.
     ///
     /// # Errors
     /// The disk fails.
@@ -117,10 +124,11 @@ impl<'a> SourceSnapshots<'a> {
     ) -> Result<(), StorageError> {
         for name in self.names()?.into_iter().filter(|name| is_unwanted(*name)) {
             let path = self.path(name);
-            // First, so that no crash leaves an export that lacks files and looks complete.
+            // Durably remove the marker first, so that no crash leaves a source snapshot that lacks files but looks
+            // complete.
             match self.disk.remove(&path.join(MARKER)).and_then(|()| self.disk.sync_dir(&path)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(StorageError::io("delete an export", error));
+                    return Err(StorageError::io("delete a source snapshot", error));
                 }
                 _ => remove_tree(self.disk, &path)?,
             }
@@ -129,16 +137,18 @@ impl<'a> SourceSnapshots<'a> {
         Ok(())
     }
 
-    /// Whether an export exists, and is not being deleted.
+    /// Whether a source snapshot exists. Takes the structure lock, and so waits for a deletion that is under way.
     pub fn exists(&self, name: SourceSnapshotName) -> bool {
         let _structure = self.databases.structure();
         self.disk.metadata(&self.path(name)).is_ok()
     }
 
-    /// Makes an export durable, so that a copy can continue from it after a restart. Most are sent before that is needed.
+    /// Makes a source snapshot durable, so that a copy can continue from it after a restart. This is a separate step,
+    /// because most source snapshots are sent completely before the receiver saves its progress, and never need the
+    /// syncs.
     ///
     /// # Errors
-    /// The disk fails, or the export was deleted.
+    /// The disk fails, or the source snapshot was deleted.
     pub fn keep(&self, name: SourceSnapshotName) -> Result<(), StorageError> {
         let _structure = self.databases.structure();
         let disk = self.disk;
@@ -147,10 +157,10 @@ impl<'a> SourceSnapshots<'a> {
             .and_then(|()| disk.sync_dir(&path))
             .and_then(|()| disk.write_synced(&path.join(MARKER), &[]))
             .and_then(|()| disk.sync_dir(&path))
-            .map_err(|error| StorageError::io("sync an export", error))
+            .map_err(|error| StorageError::io("sync a source snapshot", error))
     }
 
-    /// Deletes exports.
+    /// Takes the structure lock, and deletes the source snapshots for which `is_unwanted` returns true.
     ///
     /// # Errors
     /// The disk fails.
@@ -159,7 +169,8 @@ impl<'a> SourceSnapshots<'a> {
         self.remove_with_lock_held(is_unwanted)
     }
 
-    /// Deletes the exports that are idle. Unless some member `needs_copy`, that is all which this function has seen before.
+    /// Deletes the source snapshots that are no longer used. If some member `needs_copy`, these are the ones unused for
+    /// `MAX_IDLE`. Otherwise they are all that an earlier call of this function has seen.
     ///
     /// # Errors
     /// The disk fails.
@@ -175,6 +186,7 @@ impl<'a> SourceSnapshots<'a> {
         if idle.is_empty() { Ok(()) } else { self.remove(|name| idle.contains(&name)) }
     }
 
+    /// Lists the source snapshots on the disk, including incomplete ones.
     fn names(&self) -> Result<Vec<SourceSnapshotName>, StorageError> {
         Ok(list(self.disk, &self.dir())?.iter().filter_map(|name| SourceSnapshotName::parse(name)).collect())
     }

@@ -1,5 +1,7 @@
-//! What differs for the databases of tenants: their keys, their backlogs, when their files can be trusted, and what
-//! happens when those are damaged.
+//! The methods of `Databases` that concern the databases of tenants: their keys, their backlogs, when their files can
+//! be trusted, and what happens when those files are damaged.
+//!
+//! A *backlog* holds the committed sections that this member could not apply, because the database was locked.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock, atomic::Ordering};
@@ -18,40 +20,45 @@ use crate::{
     raft_types::LogId,
 };
 
-/// An empty file in the directory of a database whose files a repair is replacing. After a crash, it shows that the files, the
-/// keys and the checkpoint record may not belong together.
+/// The name of an empty file in a database's directory, which exists while a repair replaces the database's files.
+/// After a crash, the marker shows that the files, the keys and the checkpoint record may not belong together.
 pub const REPAIR_MARKER: &str = "REPAIRING";
 
-/// Bytes of log in memory at a time.
+/// How many bytes of the log `read_sealed_sections` reads into memory at a time.
 const LOG_BUDGET: u64 = 8 << 20;
 
 impl Databases {
-    /// Whether a database is a tenant's that this member can't serve now.
+    /// Whether a database belongs to a tenant and can't be served by this member now. False if it doesn't exist.
     pub fn is_locked(&self, id: DatabaseId) -> bool {
         self.map().get(id).is_ok_and(|slot| slot.is_locked())
     }
 
-    /// Whose a database is; `None` if it is no tenant's.
+    /// The tenant that owns a database; `None` if the database belongs to no tenant or doesn't exist.
     pub fn tenant_of(&self, id: DatabaseId) -> Option<TenantId> {
         Some(self.map().get(id).ok()?.lock()?.key_state.id())
     }
 
-    /// Whether a database is locked, and all its writes are known to be from before the wall time `wall_ms`.
+    /// Whether a database is locked, and all its writes are known to be from before the wall time `wall_ms`. A change
+    /// stream that starts at that time can skip such a database, and needs no key for it.
     pub(in crate::engine) fn is_locked_and_unchanged_since(&self, name: &str, wall_ms: i64) -> bool {
         let Some(slot) = self.id(name).and_then(|id| self.map().get(id).ok()) else { return false };
         let Some(lock) = slot.lock().filter(|lock| lock.is_locked()) else { return false };
         let note = lock.backlog().note();
+        // `note.wall_ms` covers only the sections before `note.wall_end`, so there must be no later write.
         note.wall_ms < wall_ms && note.wall_end >= slot.writes_end()
     }
 
-    /// Whether the leader takes writes for an open database. It refuses those of a tenant whose backlog is full on a member.
+    /// Whether a database exists and this member, as the leader, accepts writes for it. The leader refuses the writes
+    /// of a tenant whose backlog is full on some member. Doesn't check whether the database is locked.
     pub(in crate::engine) fn takes_writes(&self, id: DatabaseId) -> bool {
         self.map()
             .get(id)
             .is_ok_and(|slot| slot.lock().is_none_or(|lock| lock.key_state.check_writable().is_ok()))
     }
 
-    /// Has the key of a database's idle tenant fetched, and waits until the database is unlocked or refused. Blocks.
+    /// Requests the key of a database's tenant, which is fetched if the tenant is idle. Then waits until the database
+    /// is unlocked or refused, at most for `OPENING_LIMIT`. Does nothing for a database that belongs to no tenant.
+    /// Blocks.
     pub fn wake(&self, id: DatabaseId) {
         let Ok(slot) = self.map().get(id) else { return };
         if let Some(lock) = slot.lock() {
@@ -60,12 +67,12 @@ impl Databases {
         }
     }
 
-    /// False if there has been no tenant since the start, so that requests need not look.
+    /// Whether this member has seen a tenant since its start. If not, callers can skip their checks for tenants.
     pub(in crate::engine) fn has_tenants(&self) -> bool {
         self.has_tenants.load(Ordering::Relaxed)
     }
 
-    /// The key of a tenant on this member.
+    /// Returns the state of a tenant's key on this member, and creates that state on first use.
     pub(in crate::engine) fn key_state(&self, tenant: TenantId) -> Arc<TenantKeyState> {
         self.has_tenants.store(true, Ordering::Relaxed);
         self.key_states
@@ -79,7 +86,8 @@ impl Databases {
         &self.signals
     }
 
-    /// The tenants in a state of the admin database.
+    /// Returns the records of all tenants in `admin`, a state of the admin database. The newest result is cached, so
+    /// that later calls need not decode all records again.
     ///
     /// # Errors
     /// A record is unreadable.
@@ -90,18 +98,23 @@ impl Databases {
         let known = self.tenant_records.lock().clone();
         let records = known.at(admin)?;
         let mut newest = self.tenant_records.lock();
+        // `admin` may be an old state, whose records must not replace newer ones in the cache.
         if records.changed_at() > newest.changed_at() {
             *newest = records.clone();
         }
         Ok(records)
     }
 
-    /// Forgets a tenant that was removed.
+    /// Discards the key state of a tenant that was removed.
     pub(in crate::engine) fn forget_key_state(&self, tenant: TenantId) {
         self.key_states.lock().remove(&tenant);
     }
 
-    /// The locked slot for a database that the keystore says is a tenant's.
+    /// Creates a closed and locked slot for the database that `note` describes, if the keystore marks it as a tenant's.
+    /// Returns `None` for any other database.
+    ///
+    /// The tenant's key is requested at once if the database has a backlog or pending work, or still has files from
+    /// before its conversion, which must be rewritten.
     pub(crate) fn tenant_slot(&self, note: CheckpointDatabase) -> Option<DatabaseSlot> {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id))?;
         let key_state = self.key_state(mark.id);
@@ -112,7 +125,10 @@ impl Databases {
         Some(slot)
     }
 
-    /// Corrects a note from before a conversion: the files had the converting entry before the keystore knew of it.
+    /// Brings `note` up to date if it was taken before the database was converted to a tenant's.
+    ///
+    /// A conversion flushes its entry to the database's files before the keystore records it. So the files are known to
+    /// reach that entry, without opening them. The note's statistics are outdated then, and are removed.
     fn with_conversion(&self, note: CheckpointDatabase) -> CheckpointDatabase {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id));
         match mark.and_then(|mark| mark.conversion) {
@@ -123,8 +139,9 @@ impl Databases {
         }
     }
 
-    /// Closes the damaged databases without a flush, which could fail, and rebuilds their backlogs from the log as a restart
-    /// would. So they lose no write, even if the log is purged before they are repaired. Blocks.
+    /// Isolates each database that was newly found damaged: closes it without a flush, which could fail, and rebuilds
+    /// its backlog from the log as a restart would. The database thus loses no write, even if the log is purged before
+    /// the repair. Blocks.
     ///
     /// # Errors
     /// The log can't be read: the member must stop.
@@ -134,11 +151,14 @@ impl Databases {
             let Some(lock) = slot.lock().filter(|lock| lock.awaits_isolation()) else { continue };
             let _between_entries = self.apply_turn();
             let _structure = self.structure();
+            // While this thread waited for the locks, the database may have been dropped, replaced or isolated.
             if !self.map().holds(&slot) || !lock.awaits_isolation() {
                 continue;
             }
             lock.lock();
             let note = self.with_conversion(slot.note());
+            // Keep only the part of the backlog that is in files. The log has everything after that part, the last
+            // checkpoint and the last flush.
             let mut backlog = Backlog::new(lock.backlog().note());
             let first = (self.checkpoint_index() + 1).max(note.writes_end).max(backlog.end());
             self.read_sealed_sections(first..=self.published_index(), |database, log_id, now_ms, sealed| {
@@ -156,8 +176,8 @@ impl Databases {
         Ok(())
     }
 
-    /// Passes the tenants' sections in these entries of the log to `take`, each with its database, and its entry's id and wall
-    /// time. Blocks.
+    /// Reads the log entries with these `indexes`, and passes each encrypted section of a tenant to `take`, together
+    /// with its database, its entry's id and its entry's wall time. Decrypts nothing. Blocks.
     ///
     /// # Errors
     /// The errors of `take`; `Busy` if the log no longer has the entries; the disk fails.
@@ -175,7 +195,7 @@ impl Databases {
             next += entries.len() as u64;
             for entry in &entries {
                 let EntryPayload::Normal(proposal) = &entry.payload else { continue };
-                // An unreadable entry stops the member when it is applied.
+                // An unreadable entry is skipped here, because it stops the member when it is applied.
                 let command = proposal.decode().unwrap_or_default();
                 let Some(Action::Effects(effects)) = &command.action else { continue };
                 for section in &effects.sections {
@@ -190,7 +210,7 @@ impl Databases {
     /// Checks that no crash has interrupted a repair of a database.
     ///
     /// # Errors
-    /// `DamagedImage`.
+    /// `DamagedImage` if the database's directory contains the `REPAIR_MARKER`.
     pub(crate) fn check_no_repair_marker(&self, id: DatabaseId) -> Result<(), StorageError> {
         let dir = self.dir(id);
         match self.opener.disk().metadata(&dir.join(REPAIR_MARKER)) {
@@ -202,35 +222,46 @@ impl Databases {
         }
     }
 
-    /// The entry up to which the files of a locked database can have writes, if that is not published yet. Recovery can't
-    /// ask them, so it is the end of the log that it found. An entry of a later term reaches it too.
+    /// Returns the entry up to which the files of a locked database may contain writes that are not published yet;
+    /// `None` once this member has applied that far. A database must stay locked until then, or readers could see
+    /// writes early.
+    ///
+    /// Recovery can't read a locked database's position without the tenant's key, so the bound is the last entry of the
+    /// log at the start. If that entry is truncated, applying any entry of a later term passes the bound too.
     pub(crate) fn ahead_until(&self) -> Option<LogId> {
         self.last_at_start.filter(|last| Some(*last) > self.applied())
     }
 
-    /// Whether this member can keep the keys that come with the image of a tenant's database.
+    /// Checks that this member can hold databases of tenants. The image of such a database comes with keys, which only
+    /// a member with encryption can store.
     ///
     /// # Errors
-    /// Its encryption is off.
+    /// `Snapshot` if this member's encryption is off.
     pub(crate) fn check_takes_images(&self) -> Result<(), StorageError> {
         let why = "it has databases of tenants, which need encryption: set encryption.enabled = true";
         if self.keyring.encryption_enabled() { Ok(()) } else { Err(StorageError::Snapshot(why.to_owned())) }
     }
 
-    /// The files of a database's backlog.
+    /// Gives access to the files of a database's backlog. They are encrypted with this member's key of the database
+    /// alone, so they can be written and read without the tenant's key.
     pub(crate) fn backlog_files(&self, id: DatabaseId) -> BacklogFiles {
         let keys: Arc<dyn KeySource> = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
         let keys = self.keyring.encryption_enabled().then_some(keys);
         BacklogFiles { disk: self.opener.disk().clone(), keys, dir: self.dir(id) }
     }
 
-    /// Opens a tenant's database. It has no files before its first write, since a member creates it without the key.
+    /// Opens the RocksDB instance of a tenant's database. If `note` shows no write yet, the files are created now: a
+    /// member applies the database's creation without the tenant's key, and can't create them then.
+    ///
+    /// # Errors
+    /// `Locked` if this member doesn't hold the tenant's key; `DamagedImage` after an interrupted repair; the files
+    /// can't be opened.
     pub(super) fn open_of_tenant(
         &self,
         note: &CheckpointDatabase,
         lock: &Lock,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
-        assert!(self.keyring.encryption_enabled(), "a member without encryption takes no tenant's key");
+        assert!(self.keyring.encryption_enabled(), "a tenant's database can't be opened without encryption");
         let id = DatabaseId(note.database_id);
         let held = lock.key_state.key().ok_or_else(|| lock.refusal())?;
         self.check_no_repair_marker(id)?;
