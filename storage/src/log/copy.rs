@@ -1,4 +1,5 @@
-//! Writes a whole log into a directory: for a change of encryption, and for a log of the first format.
+//! Writes a complete log into a directory. Used to turn encryption on or off, and to migrate a log of the first format
+//! (RocksDB) to segments.
 
 use coffer_proto::internal::v1::{LogEntry, LogState, StoredEntry, log_record::Change};
 use prost::Message;
@@ -12,14 +13,20 @@ use super::{
 };
 use crate::error::StorageError;
 
-/// Writes `state` and `entries` into `dir`, which has no segments. The segment that makes them a log is created last, after
-/// they were read back.
+/// Writes a new log with `state` and the consecutive `entries` into `dir`, which must contain no segments.
+///
+/// The entries go into closed segments, and are read back and compared by checksum. The open segment, without which
+/// recovery finds no log, is created last. So a crash never leaves a partial copy that looks like a log.
+///
+/// # Errors
+/// `entries` yields an error, the disk fails, or the entries that were read back differ from the written ones.
 pub(crate) fn write_log(
     dir: LogDirectory,
     state: LogState,
     entries: impl Iterator<Item = Result<LogEntry, StorageError>>,
 ) -> Result<(), StorageError> {
     dir.create_itself()?;
+    // Start without entries. Appending them below rebuilds the last log id, the total size and the runs.
     let state = LogState { last: state.purged, total: 0, runs: Vec::new(), ..state };
     let files = LogFiles::new(dir, StoredLog { state, ..StoredLog::default() });
     let mut appender = Appender::begin(files.clone(), Phase::Closed)?;
@@ -47,16 +54,19 @@ pub(crate) fn write_log(
 }
 
 impl LogStore {
-    /// Copies the log to `dir`, with the checkpoint of the generation `from` as that of `to`. Nothing else may use the log.
-    /// `go_on` is asked before each entry.
+    /// Copies the log to `dir`, encrypted with the keys of `dir` if it has any. Nothing else may change the log
+    /// meanwhile.
+    ///
+    /// The checkpoint record of the database generation `from` becomes that of the generation `to`, and other
+    /// checkpoint records are left out. `proceed` is called for each entry, and cancels the copy by returning an error.
     ///
     /// # Errors
-    /// The disk fails, or that of `go_on`.
+    /// `proceed` returns an error, a segment is corrupted, or the disk fails.
     pub(crate) fn copy_to(
         &self,
         dir: LogDirectory,
         (from, to): (u64, u64),
-        go_on: impl Fn() -> Result<(), StorageError>,
+        proceed: impl Fn() -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         self.sync_records()?;
         let (mut state, runs) = {
@@ -65,6 +75,6 @@ impl LogStore {
         };
         state.checkpoints.retain(|checkpoint| checkpoint.generation == from);
         state.checkpoints.iter_mut().for_each(|checkpoint| checkpoint.generation = to);
-        write_log(dir, state, runs.iter().flat_map(entries_of).map(|entry| go_on().and(entry)))
+        write_log(dir, state, runs.iter().flat_map(entries_of).map(|entry| proceed().and(entry)))
     }
 }

@@ -1,4 +1,4 @@
-//! The log's files after power cuts, failed syncs, flipped bits and lost segments.
+//! Tests of the log's recovery after power cuts, failed syncs, flipped bits and lost segments.
 
 use std::io;
 
@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{StorageError, raft_types::Vote};
 
-/// One call to a log.
+/// One operation on a log. Pairs of numbers are a term and an index.
 #[derive(Clone, Copy)]
 enum Step {
-    /// Term, index and size of an entry.
+    /// Appends an entry with this term, index and size.
     Append(u64, u64, usize),
     Vote(u64),
     Commit(u64, u64),
@@ -32,7 +32,8 @@ enum Step {
     Restart,
 }
 
-/// Fills several segments, truncates across them, purges some, copies the rest, and replaces all by a snapshot.
+/// Returns steps that fill several segments, truncate across them, purge some, rewrite the rest, and finally replace
+/// all entries by a snapshot.
 fn script() -> Vec<Step> {
     let appends = |term, indexes: std::ops::Range<u64>| {
         indexes.flat_map(move |index| {
@@ -51,6 +52,7 @@ fn script() -> Vec<Step> {
 }
 
 impl Step {
+    /// Applies this step to `content`, the model of what the log should contain.
     fn change(self, content: &mut Content) {
         match self {
             Self::Append(term, index, bytes) => content.entries.push(entry(term, index, bytes)),
@@ -66,7 +68,8 @@ impl Step {
         }
     }
 
-    /// Returns whether it and all before it are durable.
+    /// Performs this step on `log`. Returns whether the step has synced the log, so that it and all earlier steps are
+    /// durable.
     fn run(self, log: &mut LogStore) -> io::Result<bool> {
         match self {
             Self::Append(term, index, bytes) => {
@@ -88,7 +91,8 @@ impl Step {
     }
 }
 
-/// Runs `steps` until the disk fails. Returns the contents that it may have afterwards: from the last durable one on.
+/// Runs `steps` until they end or the disk fails. Returns every content that the log may have after a crash: the one
+/// after the last durable step, and the one after each later step.
 fn live(fixture: &Fixture, disk: &SimDisk, steps: &[Step]) -> Vec<Content> {
     let mut content = Content::default();
     let mut possible = vec![Content::default()];
@@ -128,7 +132,7 @@ fn the_power_may_be_cut_at_every_operation() {
                 let mut log = fixture.open(&left).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
                 let mut found = Content::of(&log).unwrap();
                 assert!(possible.contains(&found), "cut at {cut}: {found:?}");
-                // What a start has found is durable, and the log goes on.
+                // What recovery has found must survive another power loss, and the log must accept new entries.
                 let next = Step::Append(9, log.last_log_id().map_or(0, |last| last.index + 1), 10);
                 next.change(&mut found);
                 next.run(&mut log).and_then(|_| log.sync()).unwrap();
@@ -162,7 +166,7 @@ fn the_first_failure_is_final_and_a_start_stores_what_it_finds() {
     }
 }
 
-/// A complete segment and the newest one.
+/// Returns a disk whose log has one complete segment and the newest segment, and the content of that log.
 fn small_log(fixture: &Fixture) -> (SimDisk, Content) {
     let disk = fixture.new_disk();
     let steps = [

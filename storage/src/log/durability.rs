@@ -1,33 +1,40 @@
-//! Tracks which part of the log is on stable storage.
+//! Tracks which entries of the log are on stable storage.
 //!
-//! Writers record their writes; the sync thread takes a mark before it syncs, and completes everything up to the mark
-//! afterwards.
+//! Each queued write gets a sequence number. The sync thread notes the last number (the *mark*) when it takes the
+//! queue, and reports that mark after its sync. Writes that were queued during the sync have higher numbers, and so do
+//! not count as flushed. Log indexes could not serve as marks, because they are reused after a truncation.
 
 use std::collections::VecDeque;
 
 use crate::raft_types::LogId;
 
-/// Written, but possibly not synced yet.
+/// An append that is not known to be synced yet.
 struct Written {
+    /// The sequence number of the append.
     sequence: u64,
+    /// The last entry of the append, lowered if a truncation has removed that entry since.
     last: LogId,
 }
 
-/// The state protected by the log's mutex.
+/// The log's flushed position, and the appends that wait for a sync. Protected by the mutex of `KnownLog`.
 #[derive(Default)]
 pub struct Durability {
+    /// The sequence number of the last write.
     sequence: u64,
+    /// The appends that wait for a sync, oldest first.
     pending: VecDeque<Written>,
+    /// The last entry on stable storage.
     flushed: Option<LogId>,
 }
 
 impl Durability {
-    /// Starts with a log that ends at `last`, completely synced.
+    /// Creates the tracker for a log that ends at `last` and is completely synced.
     pub fn new(last: Option<LogId>) -> Self {
         Self { sequence: 0, pending: VecDeque::new(), flushed: last }
     }
 
-    /// Records a write whose last entry is `last`; `None` for other writes. Returns its sequence number.
+    /// Records a queued write, and returns its sequence number. `last` is the last entry of an append, or `None` for a
+    /// write without entries, such as a vote.
     pub fn wrote(&mut self, last: Option<LogId>) -> u64 {
         self.sequence += 1;
         if let Some(last) = last {
@@ -36,18 +43,20 @@ impl Durability {
         self.sequence
     }
 
-    /// The sequence number of the last write.
+    /// The sequence number of the last write. Take it before a sync, and pass it to `synced` afterwards.
     pub fn mark(&self) -> u64 {
         self.sequence
     }
 
-    /// The log was truncated to `last`: later entries no longer count as flushed.
+    /// Records that all entries after `last` were removed, so that they never count as flushed, even if a sync that
+    /// includes them is still running. Returns the sequence number of the truncation.
     pub fn truncated(&mut self, last: Option<LogId>) -> u64 {
         let end = last.map_or(0, |id| id.index + 1);
         if self.flushed.is_some_and(|flushed| flushed.index >= end) {
             self.flushed = last;
         }
-        // After truncation, the first part of a write is still in progress.
+        // A pending append may have lost only its later entries. The entries up to `last` still become flushed with its
+        // sync.
         self.pending.retain_mut(|written| match last {
             _ if written.last.index < end => true,
             Some(last) => {
@@ -59,14 +68,15 @@ impl Durability {
         self.wrote(None)
     }
 
-    /// Records that the log was replaced by a snapshot that ends at `last`.
+    /// Records that a snapshot or a purge has removed all entries up to `last`, where the log now ends. `last` counts
+    /// as flushed at once, because the database files contain it. Returns the sequence number of this change.
     pub fn jumped(&mut self, last: LogId) -> u64 {
         self.pending.clear();
         self.flushed = Some(last);
         self.wrote(None)
     }
 
-    /// Records that everything up to `mark` is synced.
+    /// Records that all writes up to the sequence number `mark` are synced, and advances the flushed position.
     pub fn synced(&mut self, mark: u64) {
         while let Some(written) = self.pending.front() {
             if written.sequence > mark {
@@ -77,12 +87,12 @@ impl Durability {
         }
     }
 
-    /// Whether no entry waits for a sync.
+    /// Whether all appended entries are on stable storage.
     pub fn is_all_flushed(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// The last entry on stable storage.
+    /// The id of the last entry on stable storage.
     pub fn flushed(&self) -> Option<LogId> {
         self.flushed
     }

@@ -15,14 +15,15 @@ use crate::{
     testing::{keyring, plain_keyring},
 };
 
-/// The keys of a member, beside the disk that fails.
+/// A member's keyring for opening logs. It is stored in a real temporary directory, so faults of the simulated disk
+/// affect only the log.
 pub(super) struct Fixture {
     pub(super) keyring: Keyring,
     _dir: tempfile::TempDir,
 }
 
 impl Fixture {
-    /// One with encryption, one without.
+    /// Returns two fixtures: the first with encryption, the second without.
     pub(super) fn both() -> [Self; 2] {
         [keyring, plain_keyring].map(|open| {
             let dir = tempfile::tempdir().unwrap();
@@ -30,7 +31,7 @@ impl Fixture {
         })
     }
 
-    /// With the smallest segments.
+    /// Storage options for `disk` with the smallest possible segments, so that a few entries fill several.
     pub(super) fn options(disk: &SimDisk) -> StorageOptions {
         StorageOptions { disk: Arc::new(disk.clone()), max_log_bytes: 0, ..StorageOptions::new("/member") }
     }
@@ -39,7 +40,8 @@ impl Fixture {
         LogStore::open(&Self::options(disk), &self.keyring)
     }
 
-    /// A disk with an empty log, which can't be created again.
+    /// Returns a disk with an empty log. Also counts a start in the keyring, so that a lost log is an error from now
+    /// on, instead of being created again.
     pub(super) fn new_disk(&self) -> SimDisk {
         let disk = SimDisk::new(64 << 20);
         self.open(&disk).unwrap();
@@ -49,7 +51,7 @@ impl Fixture {
     }
 }
 
-/// All that a log must not forget.
+/// The state of a log that must survive a restart, in a form that tests can compare.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Content {
     pub(super) vote: Option<Vote>,
@@ -74,7 +76,7 @@ pub(super) fn id(term: u64, index: u64) -> LogId {
     log_id_from_pb(&RecordLogId { term, index })
 }
 
-/// An entry whose bytes tell its log id.
+/// An entry whose command is `<term.index>`, repeated to a length of `bytes`, so that tests can search files for it.
 pub(super) fn entry(term: u64, index: u64, bytes: usize) -> Entry {
     let command: Vec<u8> = format!("<{term}.{index}>").bytes().cycle().take(bytes).collect();
     Entry { log_id: id(term, index), payload: EntryPayload::Normal(Proposal::from_bytes(command.into())) }

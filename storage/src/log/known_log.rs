@@ -1,4 +1,6 @@
-//! The log as its users see it: with the changes that wait for the writer.
+//! The state of the log as its users see it, including the changes that are still queued for the sync thread.
+//!
+//! `stored.rs` has the counterpart: the state according to the records that have reached the segments.
 
 use std::{
     collections::BTreeMap,
@@ -15,45 +17,58 @@ use crate::{
     raft_types::{LogId, StoredMembership, Vote, wire},
 };
 
-/// What the writer does, in order.
+/// An item in the queue of the sync thread, which performs the items in order.
 #[expect(clippy::large_enum_variant, reason = "nearly all are records")]
 pub(super) enum Work {
+    /// Appends a record to the newest segment.
     Record(Change),
-    /// Starts a new segment, unless the newest has this number or a higher one.
+    /// Starts a new segment if the number of the newest one is below this number.
     RollBefore(u64),
-    /// Replaces a segment by its durable copy.
+    /// Registers the durable copy of a segment, and appends the record that moves the runs to that copy.
     Adopt(MovedRuns, Arc<Segment>),
 }
 
-/// The in-memory state of the log; its mutex also orders writes.
+/// The in-memory state of the log. A change and its record are added under the same mutex, so records reach the files
+/// in the order of the changes.
 pub(super) struct KnownLog {
-    /// The vote on stable storage.
+    /// The last vote that is on stable storage.
     pub(super) vote: Option<Vote>,
-    /// The same vote, granted by a majority, with the number of the write that records it: it is durable after the next
-    /// sync.
+    /// A pending record which says that a majority has granted `vote`: the sequence number of its write, and the vote
+    /// in that form. Replaces `vote` once the write is synced.
     pub(super) confirmed: Option<(u64, Vote)>,
+    /// The last committed log id that openraft has saved.
     pub(super) committed: Option<LogId>,
+    /// The last entry that was purged, or replaced by a snapshot.
     pub(super) purged: Option<LogId>,
-    /// Index of the first entry in the log, or of the next one if it is empty.
+    /// The index of the first entry in the log, or of the next entry if the log is empty.
     pub(super) first: u64,
+    /// The last entry, whether synced or not. Equal to `purged` if the log is empty.
     pub(super) last: Option<LogId>,
-    /// By the generation of the databases.
+    /// The last checkpoint record for each generation of the databases.
     pub(super) checkpoints: BTreeMap<u64, CheckpointRecord>,
-    /// One more than the index that is in database files according to the checkpoint record.
+    /// The index before which all entries are in database files according to the checkpoint record, and so may be
+    /// purged.
     pub(super) checkpoint_end: u64,
-    /// One more than the index up to which drops of databases are shredded.
+    /// The index before which all drops of databases are shredded.
     pub(super) shredded_end: u64,
+    /// The last membership that this member has applied.
     pub(super) membership: Option<StoredMembership>,
+    /// Tracks which entries are on stable storage.
     pub(super) durability: Durability,
-    /// The end of the log, cached for sending and applying.
+    /// The last entries of the log, cached for replication and apply.
     pub(super) recent: Recent,
-    /// What the writer has not taken yet.
+    /// The queue of items that the sync thread has not taken yet.
     pub(super) work: Vec<Work>,
-    /// Bytes of the entries among it.
+    /// The total size of the entries in `work`.
     pub(super) waiting_bytes: u64,
 }
 
 impl KnownLog {
+    /// Creates the in-memory state from the `state` that recovery has read and made durable. `generation` is the live
+    /// generation of the databases, whose checkpoint record limits purges.
+    ///
+    /// # Errors
+    /// The stored membership is invalid.
     pub(super) fn new(state: &LogState, generation: u64) -> Result<Self, StorageError> {
         let log_id = |id: Option<_>| id.as_ref().map(wire::log_id_from_pb);
         let checkpoints: BTreeMap<_, _> = state
@@ -80,23 +95,26 @@ impl KnownLog {
         })
     }
 
-    /// Queues a record, which is durable after the next sync.
+    /// Queues a record for the sync thread. This requests no sync; the record becomes durable with the next one.
     pub(super) fn record(&mut self, change: Change) {
         self.push(Work::Record(change));
     }
 
+    /// Queues an item for the sync thread, without waking that thread.
     pub(super) fn push(&mut self, work: Work) {
         self.work.push(work);
     }
 
-    /// Removes all entries, and continues after `last`.
+    /// Removes all entries, so that the log counts as purged up to `last` and continues after it. The caller queues the
+    /// matching record.
     pub(super) fn jump(&mut self, last: LogId) {
         self.recent.clear();
         (self.purged, self.last, self.first) = (Some(last), Some(last), last.index + 1);
         self.durability.jumped(last);
     }
 
-    /// The part of `range` that the log contains, as a half-open range.
+    /// Limits `range` to the entries that the log contains, and returns the bounds `(start, end)` with `end` exclusive.
+    /// If the log has no entry of the range, `start` is at least `end`.
     pub(super) fn part_of(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
@@ -112,7 +130,7 @@ impl KnownLog {
     }
 }
 
-/// One more than the index; 0 for none.
+/// The index that follows `id`, or 0 for `None`.
 pub(super) fn end(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }

@@ -1,4 +1,5 @@
-//! Logs of the first format. `cluster-tests/released` has some that released programs wrote.
+//! Tests of the migration from the first log format (RocksDB) to segments. `cluster-tests/released` has such logs that
+//! were written by actual releases.
 
 use std::{path::Path, sync::Arc};
 
@@ -14,7 +15,8 @@ use crate::{
     raft_types::{Vote, wire},
 };
 
-/// Writes a log with the entries 5 to 19 except `lacking`, partly in a table and partly in the WAL.
+/// Writes a log of the first format with the entries 5 to 19, except the index `lacking`. The entries are in a table
+/// file, and the other records in RocksDB's WAL. Returns the disk, and the content that the migration must produce.
 fn first_format(fixture: &Fixture, lacking: Option<u64>) -> (SimDisk, Content) {
     let disk = SimDisk::new(64 << 20);
     let keys = Arc::new(RingKeys::new(fixture.keyring.clone(), KeyOwner::Raft));

@@ -1,4 +1,8 @@
-//! Records about peers, which reveal when one was rolled back.
+//! What this member remembers about each of its peers.
+//!
+//! The main part is each peer's *stamp*: the highest incarnation (count of starts), vote and flushed log id that the
+//! peer has reported. Stamps are stored in the log. A starting member asks its peers for its own stamp, to detect that
+//! its data directory was rolled back (see `rolled_back.rs`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,27 +15,33 @@ use parking_lot::Mutex;
 use super::rolled_back::{log_order, vote_order};
 use crate::raft_types::wire;
 
-/// Limit on remembered members; a replica set has few, so this is never reached.
+/// Limit on the members in each map, which bounds memory use. A replica set has few members, so it never reaches this.
 const MAX_PEERS: usize = 4096;
 
-/// The highest reported positions of each peer. Cheap to clone; all clones share it.
+/// The highest position that each peer has reported, with its feature version and whether it is stopping or short of
+/// disk space. Cheap to clone; all clones share the same data.
 #[derive(Clone, Default)]
 pub struct PeerMemory(Arc<Mutex<Remembered>>);
 
+/// The data of a `PeerMemory`, keyed by member id.
 #[derive(Default)]
 struct Remembered {
+    /// The highest position that each peer has reported.
     stamps: BTreeMap<u64, PeerStamp>,
+    /// The peers whose stamps have changed since they were last written to the log.
     changed: BTreeSet<u64>,
-    /// Feature versions of members without a position yet.
+    /// Feature versions that were reported without a stamp. Used only for peers that have no stamp, and kept in memory
+    /// only.
     features: BTreeMap<u64, u32>,
-    /// Peers that are shutting down, with the incarnation that ends. In memory only.
+    /// Peers that have announced a shutdown, each with the incarnation that is ending. Kept in memory only.
     stopping: BTreeMap<u64, u64>,
-    /// Peers whose disks have only their reserve left. In memory only.
+    /// Peers whose disks have only their reserve left. Kept in memory only.
     short_of_space: BTreeSet<u64>,
 }
 
 impl PeerMemory {
-    /// Starts from the records on disk.
+    /// Creates the memory from the peer records in the log. Skips the record with the peers' public keys, which
+    /// describes no member.
     pub fn new(records: impl IntoIterator<Item = PeerRecord>) -> Self {
         let stamps = records
             .into_iter()
@@ -45,7 +55,8 @@ impl PeerMemory {
         Self(Arc::new(Mutex::new(Remembered { stamps, ..Remembered::default() })))
     }
 
-    /// Records what `member` reported about itself. Written to disk in the background.
+    /// Merges a stamp that `member` has reported about itself into the remembered one. The sync thread writes changes
+    /// to the log about once a second.
     pub fn note(&self, member: u64, stamp: &PeerStamp) {
         let mut state = self.0.lock();
         if !state.stamps.contains_key(&member) && state.stamps.len() >= MAX_PEERS {
@@ -57,20 +68,20 @@ impl PeerMemory {
         }
     }
 
-    /// The highest reported position of `member`.
+    /// The highest position that `member` has reported; `None` if it has never reported one.
     pub fn stamp_of(&self, member: u64) -> Option<PeerStamp> {
         self.0.lock().stamps.get(&member).cloned()
     }
 
-    /// The feature version that `member` reported; 0 for none.
+    /// The feature version that `member` has reported; 0 if it has reported none.
     pub fn feature(&self, member: u64) -> u32 {
         let state = self.0.lock();
         let stamp = state.stamps.get(&member).map(|stamp| stamp.feature);
         stamp.or_else(|| state.features.get(&member).copied()).unwrap_or(0)
     }
 
-    /// Records the feature version of a member that has reported nothing else, which must not count as a remembered
-    /// position.
+    /// Records the feature version of a member without creating a stamp for it. With a stamp, the rollback check would
+    /// answer that this member has seen the peer run before.
     pub fn note_feature(&self, member: u64, feature: u32) {
         let mut state = self.0.lock();
         if state.features.len() < MAX_PEERS || state.features.contains_key(&member) {
@@ -78,7 +89,7 @@ impl PeerMemory {
         }
     }
 
-    /// `member` is shutting down; `incarnation` is the start that ends.
+    /// Records that `member` is shutting down. `incarnation` identifies the run of its process that is ending.
     pub fn note_stopping(&self, member: u64, incarnation: u64) {
         let mut state = self.0.lock();
         if state.stopping.contains_key(&member) || state.stopping.len() < MAX_PEERS {
@@ -87,7 +98,7 @@ impl PeerMemory {
         }
     }
 
-    /// Whether `member` is shutting down, and was not heard of since a later start.
+    /// Whether `member` has announced a shutdown, and has not reported a later incarnation since.
     pub fn is_stopping(&self, member: u64) -> bool {
         let state = self.0.lock();
         let heard = state.stamps.get(&member).map_or(0, |stamp| stamp.incarnation);
@@ -104,12 +115,12 @@ impl PeerMemory {
         }
     }
 
-    /// Whether `member` had only the reserve of its disk left when it last answered this one as its leader.
+    /// Whether `member` had only the reserve of its disk left when it last answered an append from this member.
     pub fn is_short_of_space(&self, member: u64) -> bool {
         self.0.lock().short_of_space.contains(&member)
     }
 
-    /// Takes the changes since the last call, as records to write.
+    /// Returns a log record for each peer whose stamp has changed since the last call.
     pub(super) fn take_changed(&self) -> Vec<PeerRecord> {
         let mut state = self.0.lock();
         let changed = std::mem::take(&mut state.changed);
@@ -131,8 +142,11 @@ impl PeerMemory {
     }
 }
 
-/// Raises `known` to `heard` if that is higher. A log id belongs to the vote under which it was declared; a higher vote
-/// replaces it. The last feature version counts, because a member can return to an older program.
+/// Merges the newly `heard` stamp into the `known` one, and returns whether `known` has changed.
+///
+/// The incarnation and the vote only increase. A flushed log id is valid only under the vote with which it was
+/// reported, since a new leader may truncate entries, so a higher vote replaces the log id even by a lower one. The
+/// feature version is that of the latest incarnation rather than the highest, because a member can be downgraded.
 fn merge(known: &mut PeerStamp, heard: &PeerStamp) -> bool {
     let mut changed = false;
     if heard.incarnation >= known.incarnation && heard.feature != known.feature {
@@ -182,7 +196,7 @@ mod tests {
         assert!(memory.is_stopping(2) && !memory.is_stopping(3));
         memory.note(2, &stamp(4, 5, 11));
         assert!(!memory.is_stopping(2));
-        // A late report, from a process that has ended.
+        // The shutdown notice of the previous incarnation arrives late.
         memory.note_stopping(2, 3);
         assert!(!memory.is_stopping(2));
     }
@@ -216,7 +230,7 @@ mod tests {
         assert_eq!((memory.feature(2), memory.stamp_of(2)), (4, None));
         memory.note(2, &stamp(4, 5, 10));
         assert_eq!(memory.feature(2), 5);
-        // Late, and from an older program.
+        // A stamp of an earlier incarnation, which ran an older release, arrives late.
         memory.note(2, &PeerStamp { feature: 0, ..stamp(3, 5, 10) });
         assert_eq!(memory.feature(2), 5);
         memory.note(2, &PeerStamp { feature: 0, ..stamp(5, 5, 10) });

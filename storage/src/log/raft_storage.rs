@@ -1,4 +1,7 @@
-//! The log's openraft interface.
+//! Implements openraft's `RaftLogStorage` and `RaftLogReader` for `LogStore`.
+//!
+//! openraft's main loop awaits the calls that change the log, and answers no heartbeats meanwhile. So these calls
+//! change the state in memory and queue a record for the sync thread, and wait for the disk only where they must.
 
 use std::{io, time::Instant};
 
@@ -20,7 +23,8 @@ use crate::{
     write_stages::Stage,
 };
 
-/// Beyond this size of entries that wait for the disk, appends wait too. It is more than a leader admits or sends at once.
+/// When more than this many bytes of entries are queued for the sync thread, `append` waits for a sync. This limits
+/// memory use with a slow disk. A leader admits or sends less than this at once, so appends normally do not wait.
 const MOST_WAITING_BYTES: u64 = 128 << 20;
 
 impl RaftLogStorage<TypeConfig> for LogStore {
@@ -35,6 +39,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.clone()
     }
 
+    /// Saves a vote, and waits until it is on stable storage: a member that forgot its vote in a crash could vote twice
+    /// in one term. Does not wait if the call only marks the stored vote as granted by a majority, and no entry waits
+    /// for a sync.
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         {
             let mut state = self.inner.writable()?;
@@ -44,10 +51,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             );
             state.record(Change::Vote(wire::vote_to_pb(vote)));
             let sequence = state.durability.wrote(None);
-            // The vote itself is already durable; only the fact that a majority granted it is new, and this member did
-            // not promise that. openraft's loop, which waits here, therefore need not wait for a slow disk while the
-            // new leader's first heartbeats arrive. This is not possible while entries are pending: openraft assumes
-            // that everything written before a saved vote is stored (`raft_state/io_state/io_id.rs` orders by vote
+            // If the same vote is already durable, the only news is that a majority has granted it, which is no promise
+            // by this member. Returning early then lets openraft answer the new leader's first heartbeats despite a
+            // slow disk. The shortcut is not allowed while entries wait for a sync, because openraft assumes that
+            // everything written before a saved vote is stored (its `raft_state/io_state/io_id.rs` orders by vote
             // first).
             let is_known = state.vote.is_some_and(|known| known.leader_id == vote.leader_id);
             if vote.committed && is_known && state.durability.is_all_flushed() {
@@ -59,16 +66,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if !planted!(VoteBeforeSync) {
             self.synced().await?;
         }
-        // Only now: peers must be informed only of durable state.
+        // Publish the vote only after the sync. It is reported to peers, which would take a vote that was lost in a
+        // crash as a sign that this member was rolled back.
         let mut state = self.inner.state();
         (state.vote, state.confirmed) = (Some(*vote), None);
         Ok(())
     }
 
+    /// Records the committed log id, without waiting for a sync. If a crash loses the record, recovery replays fewer
+    /// entries, and Raft applies the rest once it knows again that they are committed.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         let Some(id) = committed else { return Ok(()) };
         let mut state = self.inner.writable()?;
-        // Not synced, but included in the next group. If it is lost, the next start replays less by itself.
+        // If the last queued record is an older committed id, replace it instead of writing both.
         state.work.pop_if(|last| matches!(last, Work::Record(Change::Committed(_))));
         state.record(Change::Committed(wire::log_id_to_pb(&id)));
         state.committed = Some(id);
@@ -79,6 +89,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(self.inner.state().committed)
     }
 
+    /// Appends entries in memory, and queues them for the sync thread, which calls `callback` once they are on stable
+    /// storage.
+    ///
+    /// On the leader, this is also where a new proposal gets its timestamp, and where it is replaced by a blank entry
+    /// if a proposal that it depends on never reached the log.
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
@@ -95,14 +110,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let state = &mut *self.inner.writable()?;
             for mut entry in entries {
                 if let EntryPayload::Normal(proposal) = &mut entry.payload {
-                    // Only here is the order of all databases' entries known. Planted: each keeps the time of its call.
+                    // Timestamps must not decrease along the log, and only here is the order of all databases' entries
+                    // known.
+                    // Planted: each entry keeps the time at which it was proposed.
                     if !planted!(UnorderedLogTimes) {
                         proposal.date(|| self.inner.clock.now_ms());
                     }
+                    // The proposal was evaluated on top of earlier ones. If Raft has refused one of those, its effect
+                    // is invalid (see `raft_types/chain.rs`).
                     if !proposal.admit(entry.log_id.index) {
                         entry.payload = EntryPayload::Blank;
                     }
                 }
+                // In a log without entries, the first new entry decides where the log starts.
                 if state.last == state.purged {
                     state.first = entry.log_id.index;
                 } else {
@@ -110,6 +130,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 }
                 assert!(state.last < Some(entry.log_id), "terms never fall along the log");
                 state.last = Some(entry.log_id);
+                // The queued record shares its bytes with the copy in the cache. The sync thread sets `run_offset`.
                 let stored = wire::entry_to_pb(state.recent.push(&entry));
                 (count, bytes) = (count + 1, bytes + stored.encoded_len() as u64);
                 state.record(Change::Entry(StoredEntry { entry: Some(stored), run_offset: 0 }));
@@ -123,12 +144,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         self.inner.stages.appended(count, bytes);
         let written = Instant::now();
-        // Before the sync can release them, since later stages are measured from here.
+        // Record the append in the traces before requesting the sync, because the later stages are measured from this
+        // point.
         for trace in traces {
             trace.appended(taken, written);
         }
         self.inner.stages.record_many(Stage::Append, written - taken, count);
-        // Planted: written data counts as durable.
+        // Planted: entries are acknowledged as durable before they are synced.
         if planted!(AcknowledgeBeforeSync) {
             callback.io_completed(Ok(()));
             return self.enqueue(Waiter::Append { callback: IOFlushed::noop(), written, entries: count });
@@ -136,6 +158,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.enqueue(Waiter::Append { callback, written, entries: count })
     }
 
+    /// Removes all entries after `last_log_id`, or all entries if it is `None`. Does not wait for the disk: records are
+    /// written in order, so the truncation is durable no later than the entries that replace the removed ones.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let mut state = self.inner.writable()?;
         if end(last_log_id) >= end(state.last) {
@@ -147,10 +171,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let last = last_log_id.or(state.purged);
         state.last = last;
         state.durability.truncated(last);
-        self.inner.show_flushed(&state);
+        self.inner.publish_flushed(&state);
         Ok(())
     }
 
+    /// Removes all entries up to and including `log_id`. Segments that no longer hold any entry are deleted in the
+    /// background.
+    ///
+    /// Fails if the checkpoint does not cover `log_id`, because the log then has the only durable copy of that entry.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let mut state = self.inner.writable()?;
         if log_id.index >= state.checkpoint_end {
@@ -163,12 +191,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         state.record(Change::Purged(wire::log_id_to_pb(&log_id)));
         (state.purged, state.first) = (Some(log_id), log_id.index + 1);
         state.recent.purge(log_id.index + 1);
+        // No entry remains. After a snapshot, `log_id` can even lie beyond the end of the log, which then continues
+        // after it.
         if end(state.last) <= state.first {
             state.jump(log_id);
-            self.inner.show_flushed(&state);
+            self.inner.publish_flushed(&state);
         }
-        // openraft's loop waits for this call, and must answer heartbeats. A purge need not be durable when it returns,
-        // since a lost one is repeated.
+        // Request a sync, but do not wait for it: openraft's main loop awaits this call, and must answer heartbeats. If
+        // a crash loses the purge, the entries are simply purged again later.
         self.enqueue(Waiter::Purge)
     }
 }
@@ -181,6 +211,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(self.read_present(range, u64::MAX)?)
     }
 
+    /// Returns the last vote that `save_vote` has accepted, even if the record that a majority granted it is not synced
+    /// yet.
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
         let state = self.inner.state();
         Ok(state.confirmed.map(|(_, vote)| vote).or(state.vote))
@@ -197,7 +229,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: std::ops::RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
-        // Used to apply entries: they are committed, so nothing removes them while they are read.
+        // openraft uses this stream to apply entries. They are committed and not yet applied, so neither a truncation
+        // nor a purge can remove them between two batches of the stream.
         let (start, end) = self.inner.state().part_of(&range);
         super::reader::stream(self.clone(), start, end)
     }

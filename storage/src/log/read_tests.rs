@@ -1,4 +1,4 @@
-//! Tests of log reads during truncations and purges, of what waits for the disk, and of the assertions.
+//! Tests of log reads during truncations and purges, of which calls wait for the disk, and of the log's assertions.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -47,13 +47,13 @@ fn ids(entries: &[Entry]) -> Vec<LogId> {
     entries.iter().map(|entry| entry.log_id).collect()
 }
 
-/// A deposed leader reads what it still replicates while its log is truncated for the new one.
+/// A deposed leader may still be reading entries for replication while its log is truncated for the new leader.
 #[test]
 fn a_truncation_between_the_range_and_the_entries_of_a_read_changes_neither() {
     let disk = SimDisk::new(64 << 20);
     let mut log = open(&disk);
     append(&mut log, 1, 0..10);
-    // From memory, and after a restart from files.
+    // The first round reads from the cache, and the second, after a restart, from the files.
     for _ in 0..2 {
         let pinned = log.pin(&(2..10), u64::MAX).unwrap();
         block_on(log.clone().truncate_after(Some(id(1, 4)))).unwrap();
@@ -87,7 +87,7 @@ fn a_purge_between_the_range_and_the_entries_of_a_read_changes_neither() {
     assert_eq!(ids(&block_on(log.try_get_log_entries(0..10)).unwrap()), [id(1, 8), id(1, 9)]);
 }
 
-/// openraft calls these in sequence, and answers heartbeats in between.
+/// openraft's main loop awaits these calls, and can answer heartbeats only between them.
 #[test]
 fn appends_truncations_and_purges_do_not_wait_for_the_disk() {
     let disk = SimDisk::new(256 << 20);
@@ -98,7 +98,7 @@ fn appends_truncations_and_purges_do_not_wait_for_the_disk() {
     log.use_checkpoint(&CheckpointRecord { through, ..CheckpointRecord::default() });
     disk.hold_syncs("/raft");
     append(&mut log, 1, 10..15);
-    // More than the cache of recent entries.
+    // Append more than the cache of recent entries normally holds.
     append_large(&mut log, 1, 15..55, 1 << 20);
     let what = "it waits for a sync that is held up";
     log.purge(id(1, 5)).now_or_never().expect(what).unwrap();
@@ -123,7 +123,7 @@ fn an_entry_counts_as_flushed_by_its_term_too() {
             (id(1, 4), true),
             (id(3, 9), true),
             (id(3, 6), true),
-            // That of another leader in its place, and a future one.
+            // Ids of another term at existing indexes, and an id beyond the end of the log.
             (id(2, 6), false),
             (id(2, 9), false),
             (id(3, 10), false),
@@ -142,7 +142,7 @@ fn an_entry_counts_as_flushed_by_its_term_too() {
     assert!(log.has_flushed(id(3, 10)).unwrap());
 }
 
-/// A vote is a promise; that others gave the same one is only information.
+/// A vote is a promise that must survive a crash. That a majority has granted the same vote is only information.
 #[test]
 fn a_vote_waits_for_the_disk_and_its_confirmation_does_not() {
     let disk = SimDisk::new(64 << 20);
@@ -151,7 +151,7 @@ fn a_vote_waits_for_the_disk_and_its_confirmation_does_not() {
     let confirmed = Vote::new_committed(2, 3);
     disk.hold_syncs("/raft");
     assert!(log.save_vote(&vote).now_or_never().is_none());
-    assert_eq!(log.vote(), None, "nobody is told before it is stored");
+    assert_eq!(log.vote(), None, "a vote is not reported before it is stored");
     disk.release_syncs();
     block_on(log.save_vote(&vote)).unwrap();
     assert_eq!(log.vote(), Some(vote));
@@ -163,20 +163,21 @@ fn a_vote_waits_for_the_disk_and_its_confirmation_does_not() {
     log.sync().unwrap();
     assert_eq!(log.vote(), Some(confirmed));
 
-    // Entries of the previous leader would count as stored with it.
+    // With unsynced entries, the confirmation must wait too, or openraft would consider those entries stored.
     block_on(log.save_vote(&Vote::new(4, 1))).unwrap();
     disk.hold_syncs("/raft");
     append(&mut log, 2, 0..3);
     assert!(log.save_vote(&Vote::new_committed(4, 1)).now_or_never().is_none());
     disk.release_syncs();
-    // Another leader's: this member had not voted for it.
+    // A confirmed vote for a leader that this member has not voted for is new, and must wait for the disk.
     log.sync().unwrap();
     disk.hold_syncs("/raft");
     assert!(log.save_vote(&Vote::new_committed(5, 2)).now_or_never().is_none());
     disk.release_syncs();
 }
 
-/// Such calls come only from a fault in Raft.
+/// Only a bug in Raft can cause these calls: a gap, a lower term, the truncation of a committed entry, and an older
+/// vote.
 #[test]
 fn a_call_that_breaks_an_invariant_panics_and_changes_nothing() {
     let faults: [fn(&mut LogStore); 4] = [

@@ -1,4 +1,7 @@
-//! Reads log entries, with a limit in bytes.
+//! Reads log entries from the segments and the cache of recent entries, up to a limit in bytes.
+//!
+//! A read has two steps. The entries are *pinned* under the log's lock, without any I/O, and then read without the
+//! lock.
 
 use std::io;
 
@@ -19,23 +22,25 @@ use crate::{
     raft_types::{Entry, wire},
 };
 
-/// Bytes of entries in memory while a range is applied.
+/// How many bytes of entries `stream` reads at a time.
 const STREAM_BUDGET: u64 = 4 << 20;
 
-/// Entries at the time of a call under the lock of the log's state: later truncations and purges don't affect them.
+/// A range of entries as it was at one moment. Later truncations and purges do not change what `read` returns.
 pub(super) struct PinnedEntries {
-    /// The older ones, in segments.
+    /// The locations of the older entries, which must be read from segments.
     runs: Vec<PinnedRun>,
-    /// Those after them, in memory.
+    /// The entries that follow `runs`, taken from the cache of recent entries.
     held: Vec<Entry>,
+    /// The approximate limit on the bytes that `read` returns.
     budget: u64,
 }
 
 impl PinnedEntries {
-    /// Pins `start..end`, up to about `budget` bytes but at least one entry.
+    /// Pins the entries `start..end`, up to about `budget` bytes but at least one entry. The caller must hold the lock
+    /// of the log's state, which `recent` belongs to.
     ///
     /// # Errors
-    /// The log lacks one of them.
+    /// `RolledBack` if an entry of the range is neither in a segment nor in the cache.
     pub(super) fn new(
         files: &LogFiles,
         recent: &Recent,
@@ -44,6 +49,8 @@ impl PinnedEntries {
     ) -> Result<Self, StorageError> {
         let mut pinned = Self { runs: Vec::new(), held: Vec::new(), budget };
         let mut next = start;
+        // Use the segments only for entries before the cached ones. For later indexes, the segments may lag behind, and
+        // still have entries that were truncated.
         let stored_end = recent.first().map_or(end, |first| first.min(end));
         if next < stored_end {
             let stored = files.stored();
@@ -65,7 +72,10 @@ impl PinnedEntries {
         Ok(pinned)
     }
 
-    /// Reads them.
+    /// Reads the pinned entries in order, up to about the budget but at least one. Blocks if some are in segments.
+    ///
+    /// # Errors
+    /// The disk fails, or a segment is corrupted.
     pub(super) fn read(self) -> Result<Vec<Entry>, StorageError> {
         if self.runs.is_empty() {
             return Ok(self.held);
@@ -85,10 +95,12 @@ impl PinnedEntries {
     }
 }
 
-/// Reads the entries of a run. The caller stops at the first error.
+/// Reads the entries `run.start..run.end` from their segment. The caller must stop at the first error, because the
+/// position of the reader is then undefined.
 pub(super) fn entries_of(run: &PinnedRun) -> impl Iterator<Item = Result<LogEntry, StorageError>> + use<> {
     let mut reader = SegmentReader::at(run.segment.clone(), run.offset);
     (run.start..run.end).map(move |index| {
+        // Reading starts at the beginning of the run, so skip earlier entries, and other records such as votes.
         loop {
             let Change::Entry(StoredEntry { entry: Some(entry), .. }) = decode(reader.next_written()?)?
             else {
@@ -103,11 +115,13 @@ pub(super) fn entries_of(run: &PinnedRun) -> impl Iterator<Item = Result<LogEntr
     })
 }
 
+/// The error for an entry that the log should contain but does not.
 pub(crate) fn lacks(index: u64) -> StorageError {
     StorageError::RolledBack { what: format!("the log lacks entry {index}") }
 }
 
-/// Streams `start..end` with a few MiB in memory.
+/// Streams the entries `start..end`, reading a few MiB at a time. Only the current batch is pinned, so the stream fails
+/// if later entries are removed before it reaches them.
 pub(super) fn stream(
     log: LogStore,
     start: u64,

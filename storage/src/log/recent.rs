@@ -1,7 +1,7 @@
 //! Caches the newest entries, which replication and apply read soon after they were appended.
 //!
-//! Invariant: the cache is empty, or a contiguous range that ends with the last entry of the log. It includes all
-//! entries that are not on stable storage yet.
+//! Invariant: the cache is empty, or a contiguous range that ends with the last entry of the log. The cache includes
+//! all entries that are not on stable storage yet, because those may not be readable from the files.
 
 use std::collections::VecDeque;
 
@@ -10,28 +10,31 @@ use openraft::EntryPayload;
 
 use crate::raft_types::{Entry, Proposal};
 
-/// Size limit of cached commands: some tenths of a second of writes at full speed, more than a healthy follower lags
-/// behind.
+/// Limit on the total size of cached commands. It holds some tenths of a second of writes at full speed, which is more
+/// than a healthy follower lags behind. Entries that are not synced yet may exceed the limit.
 const MOST_BYTES: usize = 8 << 20;
 
-/// Limit on cached entries, whose own size matters if commands are small.
+/// Limit on the number of cached entries. With small commands, the overhead of each entry matters more than
+/// `MOST_BYTES`.
 const MOST_ENTRIES: usize = 16 * 1024;
 
-/// The end of the log.
+/// A cache of the last entries of the log.
 #[derive(Default)]
 pub(super) struct Recent {
     entries: VecDeque<Entry>,
+    /// The total size of the commands in `entries`.
     bytes: usize,
 }
 
 impl Recent {
-    /// Takes the next entry of the log, and returns its copy.
+    /// Adds a copy of the log's next entry, and returns that copy. If the entry does not follow the last cached one,
+    /// the cache is emptied first, so that it stays contiguous.
     pub(super) fn push(&mut self, entry: &Entry) -> &Entry {
         if self.entries.back().is_some_and(|last| last.log_id.index + 1 != entry.log_id.index) {
             self.clear();
         }
         let payload = match &entry.payload {
-            // Copied: the bytes can be part of a message, which they would keep in memory as a whole.
+            // Copy the bytes: they can be a slice of a larger network message, all of which they would keep in memory.
             EntryPayload::Normal(proposal) => {
                 EntryPayload::Normal(Proposal::from_bytes(Bytes::copy_from_slice(proposal.bytes())))
             }
@@ -43,7 +46,8 @@ impl Recent {
         &self.entries[self.entries.len() - 1]
     }
 
-    /// Removes entries before the index `flushed_end` while it exceeds its limits.
+    /// Evicts the oldest entries while the cache exceeds its limits. Entries from the index `flushed_end` on always
+    /// stay, because they are not on stable storage yet.
     pub(super) fn shrink(&mut self, flushed_end: u64) {
         while (self.bytes > MOST_BYTES || self.entries.len() > MOST_ENTRIES)
             && let Some(oldest) = self.entries.pop_front_if(|oldest| oldest.log_id.index < flushed_end)
@@ -52,31 +56,33 @@ impl Recent {
         }
     }
 
-    /// Removes the entries before the index `first`, which may be those of a database that is being shredded.
+    /// Removes the entries before the index `first` after a purge. They must not linger in memory, since they may
+    /// belong to a database that is being shredded.
     pub(super) fn purge(&mut self, first: u64) {
         while let Some(oldest) = self.entries.pop_front_if(|oldest| oldest.log_id.index < first) {
             self.bytes -= size(&oldest);
         }
     }
 
-    /// The index of its first entry.
+    /// The index of the oldest cached entry; `None` if the cache is empty.
     pub(super) fn first(&self) -> Option<u64> {
         self.entries.front().map(|entry| entry.log_id.index)
     }
 
-    /// Removes everything from index `end`.
+    /// Removes the entries from the index `end` on.
     pub(super) fn truncate(&mut self, end: u64) {
         while let Some(last) = self.entries.pop_back_if(|last| last.log_id.index >= end) {
             self.bytes -= size(&last);
         }
     }
 
-    /// Forgets everything.
+    /// Removes all entries.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// The entries `start..end` up to about `budget` bytes but at least one; `None` if not all of them are cached.
+    /// Returns the entries `start..end`, up to about `budget` bytes but at least one. Returns `None` if the range is
+    /// empty or not completely cached.
     pub(super) fn get(&self, start: u64, end: u64, budget: u64) -> Option<Vec<Entry>> {
         let first = self.first()?;
         let from = usize::try_from(start.checked_sub(first)?).ok()?;
@@ -97,6 +103,7 @@ impl Recent {
     }
 }
 
+/// The size of an entry's command in bytes; 0 for an entry without a command.
 fn size(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.bytes().len(),

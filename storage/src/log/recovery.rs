@@ -1,4 +1,6 @@
-//! Opens the segments of a log after a shutdown or a crash. Only the newest one is read.
+//! Opens the segments of a log after a shutdown or a crash.
+//!
+//! Only the newest segment is read, because its first record is the state that results from all earlier segments.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,13 +19,20 @@ use crate::{
     raft_types::wire::{self, WireError},
 };
 
-/// The name of the log in messages.
+/// The name by which error messages refer to the log.
 pub(crate) const INSTANCE: &str = "raft";
 
-/// Opens the log in `dir`; with `may_create`, an empty one if there is none.
+/// Recovers the log in `dir`, and returns its files with an appender for the newest segment. Cuts off a torn tail,
+/// completes an interrupted change of segments, and deletes unused segments. If there is no log and `may_create` is
+/// true, creates an empty one.
+///
+/// # Errors
+/// `RolledBack` if a segment with entries is missing, or if there is no log and `may_create` is false. Other errors if
+/// the disk fails or the newest segment is corrupted.
 pub(super) fn open(dir: LogDirectory, may_create: bool) -> Result<(Arc<LogFiles>, Appender), StorageError> {
     let found = dir.segments()?;
-    // The creation of the last one may have been interrupted. The one before it is then still open.
+    // Try the open segments from the highest number down. If a crash interrupted the creation of the last one, its
+    // predecessor has not been renamed yet, and is still the newest.
     let open = found.iter().rev().filter(|(_, phase)| *phase == Phase::Open);
     let newest = open.map(|(number, _)| replay(&dir, *number)).find_map(Result::transpose).transpose()?;
     let Some(Replayed { number: newest, mut stored, reader }) = newest else {
@@ -40,7 +49,8 @@ pub(super) fn open(dir: LogDirectory, may_create: bool) -> Result<(Arc<LogFiles>
     if let Some(lost) = used.iter().find(|used| found.iter().all(|(number, _)| number != *used)) {
         return Err(dir.missing(*lost));
     }
-    // What was read must be durable, with its name, before the files that it replaces are deleted.
+    // The replayed records may have come from the page cache. Make them and the segment's name durable before deleting
+    // the segments that they declare unused.
     let writer = SegmentWriter::resume(reader)?;
     dir.sync()?;
     let others: Vec<_> = found.into_iter().filter(|(number, _)| *number != newest).collect();
@@ -49,6 +59,7 @@ pub(super) fn open(dir: LogDirectory, may_create: bool) -> Result<(Arc<LogFiles>
             dir.remove(*number, *phase)?;
             continue;
         }
+        // A crash came between the creation of the next segment and the renaming of this one.
         if *phase == Phase::Open {
             dir.close(*number)?;
         }
@@ -61,14 +72,17 @@ pub(super) fn open(dir: LogDirectory, may_create: bool) -> Result<(Arc<LogFiles>
     Ok((files.clone(), Appender::resume(files, newest, writer)))
 }
 
-/// The newest segment, read to its end.
+/// The result of reading the newest segment to its end.
 struct Replayed {
     number: u64,
+    /// The state of the log after the segment's last complete record.
     stored: StoredLog,
+    /// Positioned after the last complete record, where writing continues.
     reader: SegmentReader,
 }
 
-/// `None` if the segment's state was never synced.
+/// Reads the open segment `number`, and applies its records to the state with which it begins. Returns `None` if the
+/// segment has no complete first record, which means that a crash interrupted its creation.
 fn replay(dir: &LogDirectory, number: u64) -> Result<Option<Replayed>, StorageError> {
     let Some(segment) = dir.open_newest(number)? else { return Ok(None) };
     let mut reader = SegmentReader::new(segment.clone());
@@ -84,7 +98,8 @@ fn replay(dir: &LogDirectory, number: u64) -> Result<Option<Replayed>, StorageEr
     Ok(Some(Replayed { number, stored, reader }))
 }
 
-/// Decodes a record of a segment.
+/// Decodes a record of a segment. A kind of record that this version does not know is an error, because skipping it
+/// could lose a change of the log.
 pub(super) fn decode(bytes: Bytes) -> Result<Change, StorageError> {
     const WHAT: &str = "log record";
     let record = LogRecord::decode(bytes).map_err(|source| WireError::Decode { what: WHAT, source });
@@ -92,10 +107,12 @@ pub(super) fn decode(bytes: Bytes) -> Result<Change, StorageError> {
     record.and_then(|record| record.change.ok_or(missing)).map_err(unreadable)
 }
 
+/// The error for a member that has started before, but whose log is missing.
 pub(super) fn missing() -> StorageError {
     StorageError::RolledBack { what: format!("{INSTANCE} is missing") }
 }
 
+/// The error for a record of the log that cannot be decoded or is invalid.
 pub(crate) fn unreadable(source: WireError) -> StorageError {
     StorageError::Record { instance: INSTANCE.to_owned(), source }
 }

@@ -1,30 +1,38 @@
-//! Replaces the log's segments by copies under the current key, without purged and truncated entries.
+//! Replaces the log's segments by copies under the current raft key, without purged and truncated entries.
+//!
+//! Afterwards the older raft keys can be destroyed. This is how the raft key is rotated, and how the entries of dropped
+//! databases are shredded.
 
 use coffer_proto::internal::v1::{LogRecord, MovedRun, MovedRuns, StoredEntry, log_record::Change};
 
 use super::{LogStore, directory::Phase, known_log::Work, reader::entries_of, stored::PinnedRun};
 use crate::{encrypted_fs::SegmentWriter, error::StorageError};
 
-/// A copy is synced in steps of this size, so that syncs of new entries don't wait behind a large one.
+/// The copy of a segment is synced after about this many bytes, so that syncs of new entries do not wait behind one
+/// large sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
 impl LogStore {
-    /// A number above those of all segments that may use a key from before this call.
+    /// The number that the next new segment will get. Called after a key rotation, it is higher than the number of
+    /// every segment that may use an older key, and so serves as the `end` for `rewrite_before`.
     pub(crate) fn next_segment(&self) -> u64 {
         self.inner.files.dir.next_number()
     }
 
-    /// Replaces the segments before the number `end`. Returns false if `is_stopping` became true first. Blocks; appends
-    /// continue.
+    /// Copies the remaining entries of all segments with numbers below `end` to new segments, and deletes the old
+    /// files. Blocks the caller, while appends to the log continue.
+    ///
+    /// Returns true when no such segment is left, and false if `is_stopping` returned true before that.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The disk fails, or a segment is corrupted. The log is then marked as failed.
     pub(crate) fn rewrite_before(
         &self,
         end: u64,
         is_stopping: impl Fn() -> bool,
     ) -> Result<bool, StorageError> {
         let result = (|| {
+            // The newest segment may use an old key too, and can be replaced only after it is closed.
             self.inner.state().push(Work::RollBefore(end));
             self.sync_records()?;
             while let Some(runs) = self.oldest_before(end) {
@@ -32,20 +40,24 @@ impl LogStore {
                     return Ok(false);
                 }
             }
-            // The last entries of a segment may have been purged meanwhile, by a record that is not durable yet.
+            // A purge may have emptied a segment in the meantime, so that the loop skipped it. Such a segment is listed
+            // for deletion only once the record of the purge is synced.
             self.sync_records()?;
             self.inner.remove_unused().map(|()| true)
         })();
         result.inspect_err(|error| drop(self.inner.fail(error)))
     }
 
-    /// The entries of the first segment before the number `end` that has some.
+    /// Finds the first segment, in the order of the log, that has a number below `end` and still contains entries.
+    /// Returns the runs of that segment, or `None` if there is no such segment.
     fn oldest_before(&self, end: u64) -> Option<Vec<PinnedRun>> {
         let stored = self.inner.files.stored();
         let number = stored.pin_all().map(|run| run.number).find(|number| *number < end)?;
         Some(stored.pin_all().filter(|run| run.number == number).collect())
     }
 
+    /// Copies `runs`, which all belong to one segment, to a new segment, and durably records their new locations. The
+    /// old segment is then unused. Returns false, after deleting the partial copy, if `is_stopping` returned true.
     fn copy_segment(&self, runs: &[PinnedRun], is_stopping: impl Fn() -> bool) -> Result<bool, StorageError> {
         let dir = &self.inner.files.dir;
         let (number, segment) = dir.create(Phase::Closed)?;
@@ -67,21 +79,25 @@ impl LogStore {
                 synced = writer.position();
             }
         }
+        // The copy and its name must be durable before a record refers to it. After a crash before that record,
+        // recovery deletes the copy as unused.
         writer.sync()?;
         dir.sync()?;
         self.inner.state().push(Work::Adopt(moved, segment));
         self.sync_records().map(|()| true)
     }
 
-    /// One more than the index up to which drops of databases are shredded.
+    /// The index before which all drops of databases are shredded: no remaining key can decrypt a log file that ever
+    /// contained their data. 0 if no drop has been shredded.
     pub fn shredded_end(&self) -> u64 {
         self.inner.state().shredded_end
     }
 
-    /// Records that drops up to `index` are shredded. Blocks until that is on stable storage.
+    /// Records that all drops up to and including the entry `index` are shredded. Blocks until the record is on stable
+    /// storage, and only then raises `shredded_end`, so that a crash cannot take back what was reported.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier, or the disk fails now.
     pub(crate) fn write_shredded(&self, index: u64) -> Result<(), StorageError> {
         self.inner.writable()?.record(Change::ShreddedEnd(index + 1));
         self.sync_records()?;

@@ -1,16 +1,20 @@
-//! Detects that a member was rolled back to an older state.
+//! Detects that a member's data directory was rolled back to an older state.
 //!
-//! Peers record the highest incarnation, vote and flushed log id of each member. A member that knows less about itself
-//! could vote again in the same term, or has lost acknowledged entries.
+//! Peers record the highest incarnation (count of starts), vote and flushed log id of each member. A member whose own
+//! state is older than such a record must not start: it could vote twice in one term, or it has lost acknowledged
+//! entries.
 //!
-//! A log id is compared only under the vote with which it was declared: a member that voted for a newer leader may have
-//! truncated entries that had no majority.
+//! Log ids are compared only if the votes are equal. A member that has since voted for a newer leader may rightly have
+//! a shorter log, because that leader can truncate entries that never reached a majority.
 
 use coffer_proto::internal::v1::{PeerStamp, RecordLogId, RecordVote};
 
-/// Whether `remembered` exceeds the member's own state, and in which value.
+/// Compares a starting member's `own` state with what a peer has `remembered` about it. If the peer remembers a later
+/// state, returns a description of the difference for the error message. Returns `None` if there is no sign of a
+/// rollback.
 ///
-/// `own.incarnation` is that before this start increments it; `own.flushed` is the last log id on stable storage.
+/// `own.incarnation` must be the value before this start increments it, and `own.flushed` the last log id on stable
+/// storage.
 pub fn rolled_back(own: &PeerStamp, remembered: &PeerStamp) -> Option<String> {
     if own.incarnation < remembered.incarnation {
         return Some(format!(
@@ -37,12 +41,13 @@ pub fn rolled_back(own: &PeerStamp, remembered: &PeerStamp) -> Option<String> {
     None
 }
 
-/// Votes are ordered by term, then by candidate, with an elected leader above a mere vote for it.
+/// The sort key of a vote: its term, then whether a majority has granted it, then the candidate's id. `None` sorts
+/// lowest.
 pub fn vote_order(vote: Option<&RecordVote>) -> (u64, bool, u64) {
     vote.map_or((0, false, 0), |vote| (vote.term, vote.committed, vote.member_id))
 }
 
-/// Log ids are ordered by term and index.
+/// The sort key of a log id: its term, then its index. `None` sorts lowest.
 pub fn log_order(id: Option<&RecordLogId>) -> (u64, u64) {
     id.map_or((0, 0), |id| (id.term, id.index))
 }
@@ -83,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_newer_vote_allows_a_shorter_log() {
-        // Truncated for the leader of term 8, and stopped before its entries arrived.
+        // The member truncated its log for the leader of term 8, and stopped before that leader's entries arrived.
         assert_eq!(rolled_back(&stamp(3, 8, true, (7, 90)), &stamp(3, 7, true, (7, 100))), None);
     }
 

@@ -1,4 +1,4 @@
-//! The shared state of a log store's clones and its sync thread: the files, and the first failure.
+//! The state that all clones of a `LogStore` share with the log's background threads.
 
 use std::{
     io,
@@ -19,36 +19,42 @@ use super::{
 };
 use crate::{error::StorageError, write_stages::WriteStages};
 
-/// Shared by the store and its sync thread.
+/// The log's files, its state in memory, and its first failure. Shared by the `LogStore` and its background threads.
 pub struct SharedLog {
     pub(super) files: Arc<LogFiles>,
-    /// Locked before the stored state of the files.
+    /// The log as its users see it. Whoever needs both locks takes this one before `LogFiles::stored`.
     pub(super) state: Mutex<KnownLog>,
     /// One more than the index of the last entry on stable storage.
     pub(super) flushed_end: watch::Sender<u64>,
-    /// One more than the index of the last entry that was appended.
+    /// One more than the index of the last entry that was appended. Truncations do not lower it until the next append.
     pub(super) appended_end: watch::Sender<u64>,
-    /// Entries before this index must be purged soon, even if they are in use; 0 for none.
+    /// Entries before this index must be purged even if a peer needs them, because the log is far too large; 0 for
+    /// none.
     pub(super) purge_wanted: AtomicU64,
-    /// The same, because they contain the name of a dropped database.
+    /// Entries before this index must be purged even if a peer needs them, because they may contain data that must be
+    /// shredded; 0 for none.
     pub(super) shredding_wanted: AtomicU64,
+    /// Whether the log has failed. Cheaper to check than `failure`.
     pub(super) failed: AtomicBool,
+    /// The reason for the first failure, for those who wait for one.
     pub(super) failure: watch::Sender<Option<String>>,
     pub(super) peers: PeerMemory,
     pub(super) clock: WallClock,
-    /// Segments to delete.
+    /// The numbers of the segments that are no longer needed and wait to be deleted.
     pub(super) unused: Mutex<Vec<u64>>,
-    /// Held while some are deleted.
+    /// Held while segments are deleted, so that `remove_unused` also waits for deletions that another thread has begun.
     pub(super) removing: Mutex<()>,
     pub(super) stages: Arc<WriteStages>,
 }
 
 impl SharedLog {
+    /// Locks the log's state, even if the log has failed.
     pub(super) fn state(&self) -> MutexGuard<'_, KnownLog> {
         self.state.lock()
     }
 
-    /// The state, to change it.
+    /// Locks the log's state in order to change it. Returns an error if the log has failed, since the change would
+    /// never be written.
     pub(super) fn writable(&self) -> Result<MutexGuard<'_, KnownLog>, StorageError> {
         if self.has_failed() {
             return Err(StorageError::io("write the log", self.failed_error()));
@@ -56,10 +62,13 @@ impl SharedLog {
         Ok(self.state())
     }
 
+    /// Whether `fail` was called.
     pub(super) fn has_failed(&self) -> bool {
         self.failed.load(Ordering::Acquire)
     }
 
+    /// Records that all writes up to the sequence number `mark` are on stable storage. Advances the flushed position
+    /// and the durable vote, evicts synced entries from an overfull cache, and wakes the tasks that wait for a flush.
     pub(super) fn synced(&self, mark: u64) {
         let mut state = self.state();
         state.durability.synced(mark);
@@ -68,15 +77,19 @@ impl SharedLog {
         if let Some((_, vote)) = state.confirmed.take_if(|(sequence, _)| *sequence <= mark) {
             state.vote = Some(vote);
         }
-        self.show_flushed(&state);
+        self.publish_flushed(&state);
     }
 
-    /// Publishes the flushed position. Under the lock, so that an older value can't replace that of a truncation.
-    pub(super) fn show_flushed(&self, state: &KnownLog) {
+    /// Publishes the flushed position to the tasks that wait for it. The caller holds the lock of `state`, so that an
+    /// outdated position cannot overwrite the lower one that a truncation has published.
+    pub(super) fn publish_flushed(&self, state: &KnownLog) {
         self.flushed_end.send_replace(end(state.durability.flushed()));
     }
 
-    /// Notes the segments that the durable state does not need. Returns whether there are any.
+    /// Lists the segments without entries, except `newest`, for deletion. Returns whether any segment waits to be
+    /// deleted.
+    ///
+    /// Call this only right after a sync, when the records that made the segments unused are durable.
     pub(super) fn note_unused(&self, newest: u64) -> bool {
         let found = self.files.stored().take_unused(newest);
         let mut unused = self.unused.lock();
@@ -84,7 +97,8 @@ impl SharedLog {
         !unused.is_empty()
     }
 
-    /// Durably deletes the noted segments, or waits for the thread that does.
+    /// Deletes the segments that `note_unused` has listed, and syncs the directory. If another thread is deleting some
+    /// of them, waits for that thread first, so all listed segments are gone on return.
     pub(super) fn remove_unused(&self) -> Result<(), StorageError> {
         let _turn = self.removing.lock();
         let unused = std::mem::take(&mut *self.unused.lock());
@@ -92,7 +106,8 @@ impl SharedLog {
         self.files.dir.sync()
     }
 
-    /// Records the first failure; afterwards nothing is written.
+    /// Marks the log as failed, after which nothing more is written. Only the reason for the first failure is kept.
+    /// Returns the text of `error`.
     pub(super) fn fail(&self, error: &StorageError) -> String {
         let reason = error.to_string();
         self.failed.store(true, Ordering::Release);
@@ -103,11 +118,12 @@ impl SharedLog {
             }
             first
         });
-        // Wakes those who wait for a flush that will never come.
+        // Wake the tasks in `wait_flushed`, which would otherwise wait for a flush that never comes.
         self.flushed_end.send_modify(|_| {});
         reason
     }
 
+    /// An I/O error with the reason for the log's first failure.
     pub(super) fn failed_error(&self) -> io::Error {
         let reason = self.failure.borrow().clone().unwrap_or_else(|| "the log has failed".to_owned());
         io::Error::other(reason)

@@ -1,4 +1,7 @@
-//! The log store: opening, sizes, checkpoints, and information for other modules.
+//! `LogStore`, the handle to a member's Raft log: opening it, reading entries, positions and sizes, and the records
+//! that the log stores for other modules (checkpoints, membership, keys of peers).
+//!
+//! The methods that openraft calls are in `raft_storage.rs`.
 
 use std::{
     io,
@@ -37,32 +40,39 @@ use crate::{
     write_stages::{WriteStages, WriteTrace},
 };
 
-/// The log of this member. Cheap to clone; all clones share it.
+/// The Raft log of this member. Cheap to clone; all clones share the same log.
 #[derive(Clone)]
 pub struct LogStore {
     pub(super) inner: Arc<SharedLog>,
     syncing: Arc<Syncing>,
 }
 
-/// The threads and their queues. The last clone of a store stops them, and waits: the files are then closed.
+/// The log's background threads. Dropping the last clone of a `LogStore` stops the threads and waits for them, so the
+/// files are closed when that drop returns.
 struct Syncing {
+    /// Sends requests for a sync to the sync thread. `None` only during the drop.
     queue: Option<mpsc::Sender<Waiter>>,
-    /// The sync thread, which must end first.
+    /// The sync thread, then the thread that deletes segments. The second ends only after the first, which holds the
+    /// sender of its channel.
     threads: Vec<JoinHandle<()>>,
 }
 
 impl LogStore {
-    /// Opens the log in its live directory, or creates it if this member has never completed a start. Deletes
-    /// directories of other generations, which an interrupted change of encryption left, and migrates a log of the first
-    /// format.
+    /// Opens the log in the directory that the keystore names, and starts the log's background threads.
+    ///
+    /// Creates an empty log if there is none and this member has never completed a start. Migrates a log of the first
+    /// format (RocksDB) to segments. Deletes the log directories of other generations, which are left over when
+    /// encryption is turned on or off.
     ///
     /// # Errors
-    /// The files are corrupted or encrypted under other keys, or the disk fails.
+    /// `RolledBack` if the log or one of its segments is missing. Other errors if the files are corrupted or encrypted
+    /// under other keys, or if the disk fails.
     pub fn open(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
-        // A start is counted after its log is open, and before any vote or acknowledgement. A log that may still be
-        // created therefore contains no promises.
+        // The keystore counts a start after the log is open, and before the member votes or acknowledges an entry. With
+        // a count of 0, the member has promised nothing, so it is safe to create an empty log.
         let is_first = keyring.incarnation().0 == 0;
-        // Before anything is deleted: the keystore may be an old one, and another directory the real log.
+        // Check this before deleting other directories: if the keystore is an outdated one, the real log may be in one
+        // of them.
         if !is_first && !Self::exists(options, keyring)? {
             return Err(recovery::missing());
         }
@@ -106,58 +116,61 @@ impl LogStore {
         Ok(log)
     }
 
-    /// Whether the live directory contains a log of either format.
+    /// Whether the directory that the keystore names contains a log, either in segments or in the first format
+    /// (RocksDB).
     ///
     /// # Errors
-    /// The disk fails.
+    /// The directory cannot be listed.
     pub fn exists(options: &StorageOptions, keyring: &Keyring) -> Result<bool, StorageError> {
         let dir = LogDirectory::new(options, options.raft_dir(keyring.raft_generation()), None)?;
         let has_segment = dir.segments()?.iter().any(|(_, phase)| *phase == Phase::Open);
         Ok(has_segment || dir.names()?.iter().any(|name| name == legacy::log::CURRENT))
     }
 
-    /// The vote on stable storage.
+    /// The last vote that is on stable storage; `None` if this member has never voted.
     pub fn vote(&self) -> Option<Vote> {
         self.inner.state().vote
     }
 
-    /// The last entry, synced or not; the purged log id if the log is empty.
+    /// The id of the last entry, whether synced or not. If the log has no entries, this is the last purged log id.
     pub fn last_log_id(&self) -> Option<LogId> {
         self.inner.state().last
     }
 
-    /// The last entry on stable storage.
+    /// The id of the last entry that is on stable storage.
     pub fn flushed(&self) -> Option<LogId> {
         self.inner.state().durability.flushed()
     }
 
-    /// The last committed log id that was saved.
+    /// The last committed log id that openraft has saved. It may not be on stable storage yet.
     pub fn committed(&self) -> Option<LogId> {
         self.inner.state().committed
     }
 
-    /// The last log id that was purged.
+    /// The id of the last entry that was purged, or replaced by a snapshot.
     pub fn purged(&self) -> Option<LogId> {
         self.inner.state().purged
     }
 
-    /// Bytes of the entries in the log's files.
+    /// The total size of the entries in the log's files, without purged entries and those that are still queued for
+    /// writing.
     pub fn bytes(&self) -> u64 {
         self.bytes_from(0)
     }
 
-    /// Bytes of those from `start` on, accurate to a run of entries.
+    /// The size of the entries in the log's files from the index `start` on. This is an estimate if `start` lies inside
+    /// a run, because sizes are recorded only for whole runs of entries.
     pub fn bytes_from(&self, start: u64) -> u64 {
         let first = self.inner.state().first;
         self.inner.files.stored().bytes_from(start.max(first))
     }
 
-    /// The last index to purge, so that about `keep` bytes of entries and everything from `limit` on stay; `None` if
-    /// there is nothing to purge.
+    /// Returns the highest index up to which the log can be purged while keeping about `keep` bytes of entries and all
+    /// entries from the index `limit` on. Returns `None` if nothing can be purged.
     pub fn purge_target(&self, keep: u64, limit: u64) -> Option<u64> {
         let first = end(self.purged());
         let stored = self.inner.files.stored();
-        // The first entry that must stay.
+        // Binary search for the first entry that must stay.
         let mut low = first;
         let mut high = limit;
         while low < high {
@@ -167,15 +180,16 @@ impl LogStore {
         (low > first).then(|| low - 1)
     }
 
-    /// The last membership that this member applied, known before any database is open.
+    /// The last membership that this member has applied. The log keeps a copy of it, because a starting member needs to
+    /// know its peers before any database is open.
     pub fn known_membership(&self) -> Option<StoredMembership> {
         self.inner.state().membership.clone()
     }
 
-    /// Saves the applied membership.
+    /// Records the applied membership for [`Self::known_membership`]. The record becomes durable with the next sync.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier.
     pub fn save_membership(&self, membership: &StoredMembership) -> Result<(), StorageError> {
         let mut state = self.inner.writable()?;
         state.record(Change::Membership(wire::stored_membership_to_pb(membership)));
@@ -183,56 +197,60 @@ impl LogStore {
         Ok(())
     }
 
-    /// Starts to measure a write that is proposed now.
+    /// Starts measuring how long each stage takes for a write that is being proposed now.
     pub fn trace_write(&self) -> Arc<WriteTrace> {
         WriteTrace::begin(self.inner.stages.clone())
     }
 
-    /// The metrics of write stages.
+    /// The metrics for the time that writes spend in each stage.
     pub(crate) fn stages(&self) -> &WriteStages {
         &self.inner.stages
     }
 
-    /// The memory of peers.
+    /// What this member remembers about its peers. The sync thread writes changes of their positions to the log.
     pub fn peer_memory(&self) -> &PeerMemory {
         &self.inner.peers
     }
 
-    /// The clock by which this member dates entries when it leads.
+    /// The clock that gives entries their timestamps while this member is the leader.
     pub fn wall_clock(&self) -> &WallClock {
         &self.inner.clock
     }
 
-    /// The public keys of peers, as last written.
+    /// The public keys of peers, as last written by [`Self::write_peer_keys`]. Empty if none were written.
     pub fn peer_keys(&self) -> PeerKeys {
         self.inner.files.stored().state.peers.iter().find_map(|peer| peer.keys.clone()).unwrap_or_default()
     }
 
-    /// Replaces them, and syncs. Blocks.
+    /// Replaces the stored public keys of peers. Blocks until the record is on stable storage.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier, or the disk fails now.
     pub fn write_peer_keys(&self, keys: PeerKeys) -> Result<(), StorageError> {
+        // The keys are stored as the peer record of member 0, an id that no member has.
         let record = PeerRecord { format: wire::FORMAT, keys: Some(keys), ..PeerRecord::default() };
         self.inner.writable()?.record(Change::Peer(record));
         self.sync_records()
     }
 
-    /// Becomes `Some(reason)` after an I/O error: the process must exit then.
+    /// Returns a receiver whose value becomes `Some(reason)` after an I/O error or a call of [`Self::fail`]. The
+    /// process must then exit.
     pub fn failed(&self) -> watch::Receiver<Option<String>> {
         self.inner.failure.subscribe()
     }
 
-    /// Marks the member as failed, as after an I/O error: called when entries can't be applied.
+    /// Marks the log as failed, with the same effect as an I/O error: nothing more is written, and [`Self::failed`]
+    /// reports `reason`. Other modules call this when the member cannot continue, for example because an entry cannot
+    /// be applied.
     pub fn fail(&self, reason: &str) {
         self.inner.fail(&StorageError::io(reason.to_owned(), io::ErrorKind::Other.into()));
     }
 
-    /// Waits until the entry `index` is on stable storage on this member. Returns the index of the first entry that is
-    /// not.
+    /// Waits until the entry `index` is on this member's stable storage. Returns the index of the first entry that is
+    /// not on stable storage yet.
     ///
     /// # Errors
-    /// The log has failed.
+    /// The log fails before the entry is synced.
     pub async fn wait_flushed(&self, index: u64) -> io::Result<u64> {
         let inner = &self.inner;
         let mut flushed = inner.flushed_end.subscribe();
@@ -243,36 +261,38 @@ impl LogStore {
         if *reached > index { Ok(*reached) } else { Err(inner.failed_error()) }
     }
 
-    /// Waits until an entry after `index` has been appended.
+    /// Waits until an entry with an index above `index` has been appended, whether synced or not. May return early
+    /// after a truncation, until the next append.
     pub async fn wait_appended_after(&self, index: u64) {
-        // The sender lives as long as this store.
+        // `wait_for` cannot fail here, because the sender lives as long as this store.
         drop(self.inner.appended_end.subscribe().wait_for(|end| *end > index + 1).await);
     }
 
-    /// Syncs everything written so far, including truncations. Blocks.
+    /// Blocks until all earlier changes of the log, including truncations, are on stable storage.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier, or the disk fails now.
     pub fn sync(&self) -> io::Result<()> {
         let (sender, receiver) = mpsc::sync_channel(1);
         self.enqueue(Waiter::Thread(sender))?;
         receiver.recv().map_err(io::Error::other)?
     }
 
-    /// As [`Self::sync`].
+    /// Calls [`Self::sync`], and converts its error to a `StorageError`.
     pub(crate) fn sync_records(&self) -> Result<(), StorageError> {
         self.sync().map_err(|error| StorageError::io("sync the log", error))
     }
 
-    /// The checkpoint record of a generation.
+    /// The last checkpoint record that was written for a generation of the databases; `None` if there is none.
     pub fn checkpoint(&self, generation: u64) -> Option<CheckpointRecord> {
         self.inner.state().checkpoints.get(&generation).cloned()
     }
 
-    /// Writes the checkpoint record of a generation, and syncs it. Blocks.
+    /// Writes the checkpoint record for a generation of the databases, and blocks until it is on stable storage. The
+    /// limit for purges changes only with [`Self::use_checkpoint`].
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier, or the disk fails now.
     pub fn write_checkpoint(&self, generation: u64, record: &CheckpointRecord) -> Result<(), StorageError> {
         {
             let mut state = self.inner.writable()?;
@@ -285,45 +305,50 @@ impl LogStore {
         self.sync().map_err(|error| StorageError::io("sync the checkpoint record", error))
     }
 
-    /// Makes `record` the limit for purging the log.
+    /// Allows the log to be purged up to the last entry that `record` covers. The record must be durable and belong to
+    /// the live generation, or a crash could lose the purged entries.
     pub fn use_checkpoint(&self, record: &CheckpointRecord) {
         let mut state = self.inner.state();
         state.checkpoint_end = record.through.as_ref().map_or(0, |id| id.index + 1);
     }
 
-    /// One more than the index up to which the log may be purged.
+    /// The index of the first entry that the checkpoint does not cover. Only entries before this index may be purged.
     pub fn checkpoint_end(&self) -> u64 {
         self.inner.state().checkpoint_end
     }
 
-    /// Entries before this index must be purged, because the log far exceeds its limit, or because they belong to a
-    /// database that was dropped some time ago. A peer that still needs them is too slow and gets a snapshot. 0 for
-    /// none.
+    /// The index before which entries must be purged even if a peer still needs them; 0 if no purge is urgent.
+    ///
+    /// A purge is urgent when the log far exceeds its size limit, or when shredding a dropped database has waited too
+    /// long. openraft does not purge entries that it is sending, so the transport stops sending these, and the slow
+    /// peer gets a snapshot instead.
     pub fn purge_wanted(&self) -> u64 {
         let inner = &self.inner;
         inner.purge_wanted.load(Ordering::Relaxed).max(inner.shredding_wanted.load(Ordering::Relaxed))
     }
 
-    /// Sets which entries must be purged.
+    /// Requests an urgent purge of the entries before the index `before`, because the log is far too large. 0 withdraws
+    /// the request. See [`Self::purge_wanted`].
     pub(crate) fn want_purge(&self, before: u64) {
         self.inner.purge_wanted.store(before, Ordering::Relaxed);
     }
 
-    /// Sets which entries must be purged because of dropped databases.
+    /// Requests an urgent purge of the entries before the index `before`, because they may contain data that must be
+    /// shredded, such as that of a dropped database. 0 withdraws the request. See [`Self::purge_wanted`].
     pub(crate) fn want_shredding(&self, before: u64) {
         self.inner.shredding_wanted.store(before, Ordering::Relaxed);
     }
 
-    /// Whether the memory of a member has been written.
+    /// Whether the sync thread has written a record about the peer `member`.
     #[cfg(test)]
     pub(crate) fn has_peer_record(&self, member: u64) -> bool {
         self.inner.files.stored().state.peers.iter().any(|peer| peer.member_id == member)
     }
 
-    /// Removes the records of all generations but `live`.
+    /// Removes the checkpoint records of all generations except `live`. The removal becomes durable with the next sync.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier.
     pub fn forget_checkpoints_except(&self, live: u64) -> Result<(), StorageError> {
         let mut state = self.inner.writable()?;
         state.record(Change::LiveGeneration(live));
@@ -331,24 +356,26 @@ impl LogStore {
         Ok(())
     }
 
-    /// Removes all entries: a snapshot that ends at `last` has replaced them. Blocks until this is on stable storage.
+    /// Removes all entries, because a snapshot or a restore that ends at `last` has replaced them. The log continues
+    /// after `last`. Blocks until the change is on stable storage.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The log has failed earlier, or the disk fails now.
     pub fn reset(&self, last: LogId) -> Result<(), StorageError> {
         {
             let mut state = self.inner.writable()?;
             state.record(Change::Reset(wire::log_id_to_pb(&last)));
             state.jump(last);
-            self.inner.show_flushed(&state);
+            self.inner.publish_flushed(&state);
         }
         self.sync_records()
     }
 
-    /// Reads the entries `start..end`, up to about `budget` bytes but at least one.
+    /// Reads consecutive entries from the index `start` on, and stops before `end`, at the end of the log, or after
+    /// about `budget` bytes. Returns at least one entry unless the range is empty.
     ///
     /// # Errors
-    /// An entry is missing or unreadable.
+    /// `RolledBack` if the log lacks the entry `start`. Other errors if an entry cannot be read.
     pub fn read_entries(&self, start: u64, end: u64, budget: u64) -> Result<Vec<Entry>, StorageError> {
         let pinned = self.pin(&(start..end), budget)?;
         let entries = pinned.read()?;
@@ -358,7 +385,8 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// Reads the part of `range` that the log currently contains, up to about `budget` bytes.
+    /// Reads the part of `range` that the log currently contains, up to about `budget` bytes. Unlike for
+    /// `read_entries`, purged entries are no error, so the result may start later than `range` or be empty.
     pub(crate) fn read_present(
         &self,
         range: impl RangeBounds<u64>,
@@ -367,7 +395,8 @@ impl LogStore {
         self.pin(&range, budget)?.read()
     }
 
-    /// Pins the part of `range` that the log currently contains.
+    /// Pins the part of `range` that the log currently contains, up to about `budget` bytes. The caller can then read
+    /// the entries without holding the log's lock, even if they are truncated or purged in the meantime.
     pub(super) fn pin(
         &self,
         range: &impl RangeBounds<u64>,
@@ -377,13 +406,14 @@ impl LogStore {
         PinnedEntries::new(&self.inner.files, &state.recent, state.part_of(range), budget)
     }
 
-    /// Whether the log contains this entry on stable storage, or everything up to it is in database files there.
+    /// Whether the entry `id` is on this member's stable storage: either in the log with the same term, or purged,
+    /// which means that the database files contain it.
     ///
     /// # Errors
-    /// The log cannot be read.
+    /// The entry at that index cannot be read.
     pub fn has_flushed(&self, id: LogId) -> Result<bool, StorageError> {
         let state = self.inner.state();
-        // Purged entries were committed: their index identifies them in every log.
+        // Only committed entries are purged. All members agree on those, so the term needs no comparison.
         if end(state.purged) > id.index {
             return Ok(true);
         }
@@ -393,21 +423,25 @@ impl LogStore {
         if state.durability.flushed() == Some(id) || state.last == Some(id) {
             return Ok(true);
         }
+        // Some entry with this index is flushed, but it could be from another term. Read it to compare.
         let pinned = PinnedEntries::new(&self.inner.files, &state.recent, (id.index, id.index + 1), 0)?;
         drop(state);
         Ok(pinned.read()?.first().is_some_and(|entry| entry.log_id == id))
     }
 
-    /// Syncs the log before a shutdown. Its files are closed with its last clone.
+    /// Syncs the log before a shutdown. The files stay open until the last clone of the store is dropped.
     ///
     /// # Errors
-    /// The last sync fails.
+    /// The log has failed earlier, or the sync fails.
     pub fn close(&self) -> Result<(), StorageError> {
         self.sync_records()
     }
 
-    /// Adjusts the log to a snapshot that was activated just before the process ended, so that all users see the right
-    /// end of the log.
+    /// Completes the installation of a snapshot that a crash has interrupted.
+    ///
+    /// If the process ended after the switch to the snapshot's `generation` but before the purge of the log was
+    /// durable, the log can end before the snapshot does. This function then resets the log to the snapshot's last
+    /// entry. Otherwise recovery would conclude that the log was rolled back.
     fn align(&self, generation: u64) -> Result<(), StorageError> {
         let Some(record) = self.checkpoint(generation) else { return Ok(()) };
         let through = record.through.as_ref().map(wire::log_id_from_pb);
@@ -419,11 +453,13 @@ impl LogStore {
         }
     }
 
+    /// Asks the sync thread for a sync, after which it completes `waiter`. Fails if that thread has exited.
     pub(super) fn enqueue(&self, waiter: Waiter) -> io::Result<()> {
         let ended = || io::Error::other("the log's sync thread has exited");
         self.syncing.queue.as_ref().ok_or_else(ended)?.send(waiter).map_err(|_| ended())
     }
 
+    /// Waits until all earlier changes of the log are on stable storage. This is the asynchronous form of `sync`.
     pub(super) async fn synced(&self) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
         self.enqueue(Waiter::Task(sender))?;
@@ -431,6 +467,7 @@ impl LogStore {
     }
 }
 
+/// Starts a background thread with the given name.
 fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, StorageError> {
     let started = std::thread::Builder::new().name(name.to_owned()).spawn(run);
     started.map_err(|error| StorageError::io(format!("start the thread {name}"), error))
@@ -438,7 +475,7 @@ fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<
 
 impl Drop for Syncing {
     fn drop(&mut self) {
-        // The threads end with their queues.
+        // Closing the queue ends the sync thread, which in turn closes the channel of the thread that deletes segments.
         drop(self.queue.take());
         for thread in self.threads.drain(..) {
             drop(thread.join());

@@ -1,32 +1,41 @@
-//! The time that entries and `$currentDate` get.
+//! The clock for the timestamps of log entries and for `$currentDate`.
 //!
-//! Readers of the log and of events search by time, so times must not go back: not when this member's clock is corrected, and
-//! not when it follows a leader whose clock was ahead.
+//! Restores, change streams and retention search the log and the events by time, so timestamps must not decrease. The
+//! system clock alone would break that rule when it is set back, or when this member succeeds a leader whose clock was
+//! ahead.
 
 use bson::DateTime;
 use parking_lot::Mutex;
 
-/// How long the time stands still at most. A clock that was further ahead was wrong, and would spoil all dates for as long.
+/// The longest time for which the clock stands still until the system clock catches up. A timestamp that is further
+/// ahead is assumed to come from a wrong clock, and waiting for it would make all timestamps wrong for as long.
 const MAX_HOLD_MS: i64 = 60_000;
 
-/// This member's clock, which waits for the latest time that it knows of instead of going back.
+/// A clock that follows the system time, but stands still for up to a minute instead of going backwards.
 #[derive(Default)]
 pub struct WallClock {
+    /// The latest time that was accepted from the system clock or from an applied entry.
     latest_ms: Mutex<i64>,
 }
 
 impl WallClock {
-    /// Milliseconds since 1970.
+    /// The current time in milliseconds since the Unix epoch. If the system clock is up to a minute behind the latest
+    /// known time, returns that latest time instead.
     pub fn now_ms(&self) -> i64 {
         self.follow(|| DateTime::now().timestamp_millis())
     }
 
-    /// Notes the time of an entry.
+    /// Takes note of the timestamp of an applied entry, so that this member does not assign earlier ones if it becomes
+    /// the leader.
     pub(crate) fn observe(&self, time_ms: i64) {
         self.follow(|| time_ms);
     }
 
-    /// Takes a time, unless it is a little behind. It is read under the lock, so that a pause can't make it an old one.
+    /// Sets the clock to the result of `time_ms`, unless that is behind the clock by at most `MAX_HOLD_MS`. Returns the
+    /// clock's time.
+    ///
+    /// `time_ms` is called under the lock. Otherwise a thread that pauses after reading the system clock could set this
+    /// clock back to a stale time.
     fn follow(&self, time_ms: impl FnOnce() -> i64) -> i64 {
         let mut latest = self.latest_ms.lock();
         let time_ms = time_ms();
