@@ -1,7 +1,7 @@
-//! The effects of consecutive entries, which are published together.
+//! Collects the effects of consecutive log entries, writes them to their databases, and publishes them together.
 //!
-//! Small effects on one database also share a write batch: all of them change the collection's count and the applied
-//! record, which are then written once.
+//! Small effects on the same database are merged into one RocksDB write batch. Keys that each of them changes, such as
+//! the collection's document count and the applied record, are then written only once.
 
 use std::sync::Arc;
 
@@ -21,26 +21,34 @@ use crate::{
     raft_types::{LogId, StoredMembership, wire},
 };
 
-/// Entries with more changes gain nothing from waiting for others.
+/// Changes up to this size are merged with those of neighbouring entries. Larger ones gain nothing from that, and are
+/// written immediately.
 const SMALL_BYTES: usize = 32 << 10;
 
-/// The effects of the entries that are not published yet.
+/// The effects of the entries that are applied but not yet published.
+///
+/// For each database that an entry changes, call [`Batch::state_before`] and then [`Batch::add`]. After the last entry,
+/// call [`Batch::publish`].
 pub struct Batch<'a> {
     pub databases: &'a Databases,
     streams: &'a Streams,
-    /// The databases of the entries since the last write. That of [`Batch::state_before`] is the last.
+    /// The databases that were accessed since the last write, with their pending changes. The last element is the
+    /// database of the latest [`Batch::state_before`] call, to which [`Batch::add`] adds.
     unwritten: Vec<Unwritten>,
+    /// The instances with writes that readers cannot see yet.
     unpublished: Vec<Arc<DatabaseInstance>>,
-    /// What waiting readers are told when it is published.
+    /// What the entries have changed. The change streams that watch it are woken when the batch is published.
     pub touched: Touched,
-    /// That of the current entry, until it joins its changes to the admin database, which takes an entry only once.
+    /// The current entry's change of the cluster clock, if it has one and that is not added yet. It is merged into the
+    /// entry's other changes to the admin database, because a database accepts only one write for each entry.
     tick: Option<Changes>,
 }
 
+/// The changes to one database that are not written to RocksDB yet.
 struct Unwritten {
-    /// With the changes as its overlay.
+    /// The written state of the database, with the pending changes as its overlay.
     state: State,
-    /// The last entry among them.
+    /// The last entry whose changes are in the overlay; `None` if the database was only read.
     through: Option<LogId>,
 }
 
@@ -56,10 +64,12 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Gives an entry its cluster time, and has `apply` add its changes.
+    /// Advances the cluster clock for the entry `log_id`, calls `apply` to add the entry's changes, and returns the
+    /// result of `apply`. If the entry starts a new second of the clock (a *tick*), the tick is stored in the admin
+    /// database as part of the entry.
     ///
     /// # Errors
-    /// Those of `apply`; the disk fails.
+    /// `apply` returns an error, or the disk fails.
     pub fn dated<T>(
         &mut self,
         log_id: &LogId,
@@ -68,6 +78,7 @@ impl<'a> Batch<'a> {
     ) -> Result<T, StorageError> {
         self.tick = self.databases.clock().advance(log_id.index, command)?;
         let result = apply(self)?;
+        // If the tick is still here, the entry has not changed the admin database, so add the tick on its own.
         if let Some(tick) = self.tick.take()
             && self.state_before(ADMIN, log_id)?.is_some()
             && let Some(admin) = self.unwritten.last_mut()
@@ -78,22 +89,28 @@ impl<'a> Batch<'a> {
         Ok(result)
     }
 
-    /// Lets [`Batch::state_before`] find a locked database, until the next write.
-    pub fn take_in(&mut self, instance: &Arc<DatabaseInstance>) {
+    /// Makes [`Batch::state_before`] use `instance` until the next write, instead of looking up the database. This is
+    /// needed for a backlog, whose database is locked or belongs to a copy that is not live yet. The batch must not be
+    /// used for any other database.
+    pub fn use_instance(&mut self, instance: &Arc<DatabaseInstance>) {
         if self.unwritten.is_empty() {
             self.unwritten.push(Unwritten { state: State::written(instance.clone()), through: None });
         }
     }
 
-    /// The state of a database before the entry `log_id`; `None` if it already has that entry.
+    /// Returns the state of the database `id` before the entry `log_id`, including this batch's pending changes, and
+    /// selects that database for [`Batch::add`]. Opens the database if necessary. Returns `None` if the database
+    /// already has the entry, which happens during a replay.
     ///
     /// # Errors
-    /// `DatabaseNotFound`; the disk fails.
+    /// `DatabaseNotFound` if the database does not exist, and `Locked` if it is locked and lacks the entry. Other
+    /// errors if the database cannot be opened.
     pub fn state_before(&mut self, id: DatabaseId, log_id: &LogId) -> Result<Option<&State>, StorageError> {
         let database = match self.unwritten.iter().position(|known| known.state.instance.id() == id) {
             Some(position) => self.unwritten.swap_remove(position),
             None => match self.databases.instance(id) {
-                // A replay of what it had before its conversion.
+                // A replay can reach unencrypted entries from before the database was converted to a tenant's key. The
+                // conversion has flushed them, so they can be skipped without that key.
                 Err(StorageError::Locked(_))
                     if self.databases.map().get(id)?.applied_end() > log_id.index =>
                 {
@@ -106,11 +123,14 @@ impl<'a> Batch<'a> {
         Ok(self.unwritten.last().map(|last| &last.state).filter(|state| !state.instance.has(log_id.index)))
     }
 
-    /// Adds the changes of the entry `log_id` to the database of [`Batch::state_before`], and its `events` with their
-    /// wall time if it has recorded them.
+    /// Adds the `changes` of the entry `log_id` to the database that the last [`Batch::state_before`] call has
+    /// selected. `events` has the entry's wall time and change events, or is `None` if the entry records no events.
+    ///
+    /// Small changes stay in memory until [`Batch::write`]. Large ones, and those that delete ranges or change the
+    /// catalog, are written immediately, after all pending changes.
     ///
     /// # Errors
-    /// The disk fails, or a stored result is unreadable.
+    /// The disk fails, or a stored record cannot be decoded.
     pub fn add(
         &mut self,
         mut changes: Changes,
@@ -118,16 +138,19 @@ impl<'a> Batch<'a> {
         log_id: &LogId,
     ) -> Result<(), StorageError> {
         let Some(Unwritten { state, through }) = self.unwritten.last_mut() else {
-            unreachable!("changes are made of a state")
+            unreachable!("state_before selects a database before changes are added")
         };
         add_index_to_results(&mut changes, &state.instance, log_id.index)?;
         self.touched.add(state.instance.id(), events.as_ref().map(|(_, events)| events));
+        // Stored insert events may refer to documents instead of copying them. Preserve those that this entry changes.
         shared::maintain(state, &mut changes)?;
         if let Some((wall_ms, events)) = events {
+            // The event log needs the database's previous write, which may still be pending in this batch.
             let writes_end = through.map_or(state.writes_end(), |last| last.index + 1);
             EventLog::with_writes(state, writes_end)?.append(&mut changes, log_id.index, wall_ms, events)?;
         }
-        // Every commit of a transaction writes there, and must not wake all who watch the system records.
+        // Wake the watchers of system records at the next publication, unless this is only the commit record that every
+        // transaction writes to the admin database.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
             let changes_kind =
                 |kind: SystemKind| changes.with_prefix(&Key::system(kind.number(), "")).next().is_some();
@@ -137,6 +160,7 @@ impl<'a> Batch<'a> {
         if let Some(tick) = self.tick.take_if(|_| state.instance.id() == ADMIN) {
             changes.append(tick);
         }
+        // A barrier cannot wait in the overlay, which represents neither deleted ranges nor catalog changes.
         if changes.size_in_bytes() <= SMALL_BYTES && !changes.is_barrier() {
             state.add(Arc::new(changes));
             *through = Some(*log_id);
@@ -147,7 +171,8 @@ impl<'a> Batch<'a> {
         self.write_changes(instance, &changes, log_id)
     }
 
-    /// Writes all changes.
+    /// Writes the pending changes to RocksDB, in one write batch for each database. Readers do not see them before
+    /// [`Batch::publish`].
     ///
     /// # Errors
     /// The disk fails.
@@ -164,7 +189,8 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Writes all changes, and publishes them as the effects of the entries up to `log_id`.
+    /// Writes the pending changes, and makes the effects of all entries up to `log_id` visible to readers in one step.
+    /// `membership` is the new membership if the entry `log_id` has changed it.
     ///
     /// # Errors
     /// The disk fails.
@@ -180,6 +206,8 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
+    /// Writes `changes` to `instance` in one write batch, with `log_id` as the applied record, and remembers the
+    /// instance for the next publication.
     fn write_changes(
         &mut self,
         instance: Arc<DatabaseInstance>,
@@ -189,7 +217,8 @@ impl<'a> Batch<'a> {
         assert!(!instance.has(log_id.index), "an entry changes a database once, and in order");
         match instance.write(changes, log_id) {
             Ok(()) => self.unpublished.push(instance),
-            // Its isolation takes these entries from the log again, before any checkpoint lets the log go.
+            // Damage to a tenant's database must not stop the member. No write is lost: `isolate_damaged` moves these
+            // entries from the log to the database's backlog before any checkpoint allows them to be purged.
             Err(_) if instance.is_damaged() => {}
             Err(error) => return Err(error),
         }
@@ -197,7 +226,8 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// A write is evaluated before it has a log index, which its retries must return.
+/// Sets `applied_index` to `index` in the results that `changes` store for retryable writes. The leader evaluates a
+/// write before its log index is known, but a retry must return the index of the first attempt.
 fn add_index_to_results(
     changes: &mut Changes,
     instance: &DatabaseInstance,
@@ -205,6 +235,7 @@ fn add_index_to_results(
 ) -> Result<(), StorageError> {
     for value in changes.values_mut(Key::SESSIONS) {
         let mut session = instance.decode_session(value)?;
+        // A result that has an index already is from an earlier entry, and keeps that index.
         if let Some(first) = session.first.as_mut().filter(|first| first.applied_index == 0) {
             first.applied_index = index;
             *value = session.encode_to_vec().into();

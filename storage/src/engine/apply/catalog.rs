@@ -1,5 +1,7 @@
-//! Commands on the catalog of databases, which is in the admin database. They stay commands in the log, because each
-//! member creates and destroys keys of its own.
+//! Applies the commands that create and drop databases. The catalog of databases is stored in the admin database.
+//!
+//! The log contains these as commands rather than as evaluated effects, because each member must create or destroy its
+//! own key and files for the database.
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, TenantId, TenantMark, planted};
@@ -22,14 +24,22 @@ use crate::{
     raft_types::{LogId, wire},
 };
 
-/// Limit on the databases of a replica set: each costs every member a key and a note. It must be the same on all members,
-/// which would otherwise diverge.
+/// Limit on the databases of a replica set. Each database costs every member a key in the keystore and a note in the
+/// checkpoint record. The limit is checked during apply, so members with different limits would diverge.
 pub const MAX_DATABASES: usize = 10_000;
 
-/// The same while a member of an earlier release may apply the command.
+/// The limit on databases in releases without tenants. It holds for commands with an older feature version, which a
+/// member of such a release may apply too.
 const EARLIER_MAX_DATABASES: usize = 1024;
 
-/// Creates a database. Its id is the log index, which is unique. Returns the id of an existing one.
+/// Creates a database with its key, and adds it to the catalog. The database's id is the index of this entry, which is
+/// unique and the same on all members.
+///
+/// The result has the id of the new database, or of the existing one with that name. The result is a refusal if the
+/// limit on databases is reached, or if the name belongs to a tenant that is or was being removed.
+///
+/// # Errors
+/// The disk fails, the keystore cannot be replaced, or a record of the admin database is unreadable.
 pub fn create(
     batch: &mut Batch<'_>,
     log_id: &LogId,
@@ -38,11 +48,13 @@ pub fn create(
 ) -> Result<CommandResult, StorageError> {
     let databases = batch.databases;
     let mut changes = Changes::default();
-    // During replay, the admin database may be ahead. The keystore was replaced before it was written, so the
-    // database has its key and is open, unless it was dropped later. The current catalog does not matter here: this
-    // entry may have found another database of this name, or may have been refused.
+    // During a replay, the admin database may already have this entry, and then nothing is left to do. The key is
+    // stored before the admin database is written, so recovery has found the new database, unless it was dropped later.
+    // The current catalog must not be consulted: originally, this entry may have found another database with this name,
+    // or may have been refused.
     let Some(admin) = batch.state_before(ADMIN, log_id)? else { return Ok(CommandResult::default()) };
     if let Some(existing) = id_of(admin, &action.name)? {
+        // The changes are empty, but adding them records the entry as applied in the admin database.
         batch.add(changes, None, log_id)?;
         return Ok(CommandResult { database_id: existing.0, ..CommandResult::default() });
     }
@@ -69,7 +81,8 @@ pub fn create(
         return Ok(refused(DocumentError::illegal_operation(why)));
     }
     let id = DatabaseId(log_id.index);
-    // A replay can skip a database that was dropped later: its key no longer exists.
+    // During a replay, the database may exist already, or a later entry may have dropped it and destroyed its key. In
+    // both cases, only the catalog record is written again.
     if databases.keyring().tombstone(id).is_none() && databases.map().get(id).is_err() {
         let slot = match owner {
             Some(tenant) => create_of_tenant(databases, id, TenantId(tenant.id))?,
@@ -90,12 +103,17 @@ pub fn create(
     changes.put(Key::database(&action.name), record.encode_to_vec());
     batch.add(changes, None, log_id)?;
     batch.write()?;
+    // Requests see the new name before this entry is published, so first raise the index that they report as seen.
     databases.note_name_change(log_id.index);
     databases.map_mut().enter(action.name.clone(), id);
     Ok(CommandResult { database_id: id.0, ..CommandResult::default() })
 }
 
-/// Makes this member's half of the key. The files are created when it is first opened.
+/// Creates this member's key for a new database of `tenant`, and returns the database's slot. The slot is locked unless
+/// this member holds the tenant's key.
+///
+/// The files need both keys, and apply must not wait for the tenant's. So they are created only when the database is
+/// first opened.
 fn create_of_tenant(
     databases: &Databases,
     id: DatabaseId,
@@ -112,10 +130,15 @@ fn create_of_tenant(
     Ok(slot)
 }
 
-/// Drops a database: closes its instance, destroys its key, writes a tombstone and deletes its files.
+/// Drops a database: removes it from the catalog, closes its instance, replaces its key by a tombstone, and deletes its
+/// files. The result's `deleted` is 0 if the name no longer belongs to the database with the given id.
 ///
-/// First, the admin database durably records the drop and the last writes of the database's sessions. The entry
-/// itself is durable, like all applied entries, so a restart finds it again and completes the drop.
+/// Before anything is destroyed, the admin database durably records the drop and the last writes of the database's
+/// sessions, which could not be read afterwards. If the member crashes after that, the replay of this entry completes
+/// the drop.
+///
+/// # Errors
+/// The disk fails, the keystore cannot be replaced, or a record is unreadable.
 pub fn drop(
     batch: &mut Batch<'_>,
     log_id: &LogId,
@@ -124,22 +147,28 @@ pub fn drop(
 ) -> Result<CommandResult, StorageError> {
     let databases = batch.databases;
     let id = DatabaseId(action.database_id);
-    // There must be no flush in a directory that is being removed.
+    // Exclude checkpoints, which must not flush a database while its directory is being removed.
     let _structure = databases.structure();
     let Some(admin) = batch.state_before(ADMIN, log_id)? else {
+        // This is a replay. If this entry is the last recorded drop, a crash may have interrupted it, so finish it. An
+        // earlier drop had destroyed its key before the next one began.
         if last_drop(&databases.state(ADMIN)?)?.is_some_and(|last| last.log_index == log_id.index) {
             databases.end_database(id, log_id)?;
         }
         return Ok(CommandResult::default());
     };
-    // Planted: what the leader has read is ignored.
+    // For a tenant's database, which this member may be unable to read, the leader has put the needed state into the
+    // command. The state of any other database is read here.
+    // Planted: the state from the leader is ignored.
     let given = action.state.clone().filter(|_| !planted!(TenantDropReadsLocally));
     let read = || given.map_or_else(|| dropped_state(&databases.state(id)?, command), Ok);
+    // `None` if the name no longer belongs to this database, in which case nothing is dropped.
     let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(read);
     let effect = drop_database(admin, command, action, log_id.index, dropped)?;
     let is_recorded = effect.events.is_some();
     batch.add(effect.changes, effect.events.map(|events| (command.now_ms, numbered(events))), log_id)?;
     if effect.result.deleted > 0 && !effect.result.replayed {
+        // Open change streams need the dropped collections, which are unknown if the database is locked.
         let collections = match databases.state(id).and_then(|state| state.collections()) {
             Err(StorageError::Locked(_)) => None,
             collections => Some(collections?),
@@ -154,6 +183,7 @@ pub fn drop(
     Ok(effect.result)
 }
 
+/// Looks up the id of the database `name` in the catalog of `admin`; `None` if there is no such database.
 fn id_of(admin: &State, name: &str) -> Result<Option<DatabaseId>, StorageError> {
     Ok(database_record(admin, name)?.map(|record| DatabaseId(record.id)))
 }

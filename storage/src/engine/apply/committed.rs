@@ -1,4 +1,4 @@
-//! A committed entry with its command decoded.
+//! Decodes committed log entries for apply, and classifies their commands.
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, EntryKind, command::Action};
@@ -11,16 +11,18 @@ use crate::{
     raft_types::{Entry, FEATURE, LogId, Membership, wire},
 };
 
-/// An entry that is ready to be applied.
+/// A committed log entry whose command is decoded, ready to be applied.
 pub struct Committed {
-    /// Its log id.
+    /// The id of the entry.
     pub log_id: LogId,
-    /// The size of its command.
+    /// The size of the encoded command; 0 for an entry without a command.
     pub bytes: usize,
-    /// An error is reported when it is the entry's turn: those before it are still applied.
+    /// The decoded payload. A decoding error is kept here until the entry's turn, so that the earlier entries are still
+    /// applied.
     pub(super) content: Result<Content, StorageError>,
 }
 
+/// The decoded payload of a log entry.
 pub(super) enum Content {
     Blank,
     Membership(Membership),
@@ -28,7 +30,8 @@ pub(super) enum Content {
 }
 
 impl Committed {
-    /// Decodes an entry.
+    /// Decodes `entry`. If its command is unreadable or needs a newer version, the error is returned when the entry is
+    /// applied.
     pub fn new(entry: &Entry) -> Self {
         let (bytes, content) = match &entry.payload {
             EntryPayload::Blank => (0, Ok(Content::Blank)),
@@ -38,7 +41,7 @@ impl Committed {
         Self { log_id: entry.log_id, bytes, content }
     }
 
-    /// Its command, if it has a readable one.
+    /// The entry's command. `None` for a blank entry, a membership, or a command that this version cannot read.
     pub fn command(&self) -> Option<&Command> {
         match &self.content {
             Ok(Content::Command(command)) => Some(command),
@@ -46,14 +49,16 @@ impl Committed {
         }
     }
 
-    /// Whether it needs no search, so that its neighbours can wait for it.
+    /// Whether the entry may be published together with its neighbours. This is true for effects and inserts, which
+    /// need no search of a collection, and so delay the results of the other entries only briefly.
     pub(super) fn can_join(&self) -> bool {
         let action = self.command().and_then(|command| command.action.as_ref());
         matches!(action, Some(Action::Insert(_) | Action::Effects(_)))
     }
 }
 
-/// The databases that a command changes. Creating, converting or dropping a database changes the admin database.
+/// The databases that `command` writes to: one for each section of an effect, and otherwise at most one. For creating,
+/// converting or dropping a database, this returns only the admin database, which holds the catalog.
 pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
     let Some(action) = &command.action else { return Vec::new() };
     let id = match action {
@@ -81,7 +86,7 @@ pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
     vec![DatabaseId(id)]
 }
 
-/// What backups say of a command.
+/// The kind of operation with which the entry of `command` is labelled in the log of a backup.
 pub fn kind_of(command: &Command) -> EntryKind {
     match &command.action {
         None | Some(Action::PutSystemRecord(_) | Action::TrimEvents(_) | Action::ConvertDatabase(_)) => {
@@ -98,6 +103,8 @@ pub fn kind_of(command: &Command) -> EntryKind {
     }
 }
 
+/// Checks the result of decoding a command. Returns an error if the command is malformed, or if it needs a newer format
+/// or feature version than this program has, since applying it could give another effect than on other members.
 fn supported(decoded: Result<Command, prost::DecodeError>) -> Result<Content, StorageError> {
     let command = decoded.map_err(|source| StorageError::Record {
         instance: "raft".to_owned(),

@@ -1,18 +1,22 @@
-//! Describes a large document by the one that it replaces, so that a small update stays small in the log.
+//! Encodes a large document as its difference from the document that it replaces, so that a small update stays small in
+//! the log.
 //!
-//! An update usually changes the length in one place. Before that place, bytes keep their offsets from the start, except
-//! for lengths and changed values; behind it, they keep their offsets from the end.
+//! An update usually inserts or removes bytes in at most one place. Before that place, bytes keep their offsets from
+//! the start, and only length fields and changed values differ. After that place, bytes keep their offsets from the
+//! end. A delta therefore consists of the length of the common suffix, and of patches for the bytes before that suffix.
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{Delta, Patch};
 
-/// Shorter values take less time to send than members need to read the old ones.
+/// The smallest document for which a delta is tried. Sending a smaller document whole takes less time than members
+/// would need to read the old one.
 pub const MIN_BYTES: usize = 2 << 10;
 
-/// Values are compared in pieces of this size, a few times what the header of a patch costs.
+/// Values are compared in pieces of this size, which is a few times the size of a patch's header.
 const PIECE_BYTES: usize = 32;
 
-/// The delta from `old` to `new`; `None` unless it saves half of the bytes.
+/// Computes the delta that turns `old` into `new`. Returns `None` if the patches would contain half of the bytes of
+/// `new` or more.
 pub fn between(old: &[u8], new: &Bytes) -> Option<Delta> {
     let pieces = old.rchunks_exact(PIECE_BYTES).zip(new.rchunks_exact(PIECE_BYTES));
     let suffix = pieces.take_while(|(old, new)| old == new).count() * PIECE_BYTES;
@@ -24,6 +28,7 @@ pub fn between(old: &[u8], new: &Bytes) -> Option<Delta> {
     let mut patches = Vec::new();
     let mut patched = 0;
     let mut start = 0;
+    // Each sequence of differing pieces before the common suffix becomes one patch.
     while let Some(from) = (start..end).step_by(PIECE_BYTES).find(|start| differs(*start)) {
         start = (from..end).step_by(PIECE_BYTES).find(|start| !differs(*start)).unwrap_or(end);
         patches.push(Patch { offset: u32::try_from(from).ok()?, bytes: new.slice(from..start) });
@@ -34,7 +39,8 @@ pub fn between(old: &[u8], new: &Bytes) -> Option<Delta> {
     (patched < new.len() / 2).then(|| Delta { length, suffix, patches, checksum: crc32fast::hash(new) })
 }
 
-/// The new value; `None` if `old` is not the one that the delta was made for.
+/// Rebuilds the new value from `old` and `delta`. Returns `None` if the delta is malformed, or if the result fails the
+/// delta's checksum because `old` is not the value that the delta was made for.
 pub fn apply(old: &[u8], delta: &Delta) -> Option<Vec<u8>> {
     let length = delta.length as usize;
     let suffix = delta.suffix as usize;

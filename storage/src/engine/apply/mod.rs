@@ -1,8 +1,17 @@
-//! Applies log entries: their effects become write batches, which are then published.
+//! Applies committed log entries: their effects become RocksDB write batches, which are then published to readers.
 //!
-//! Invariants: what the leader has evaluated is written without a condition. A command in the log is first
-//! [evaluated](super::evaluate) into an effect, identically on every member. Each write batch contains the applied
-//! record of its database, so an instance skips the entries that it has.
+//! Most entries contain effects that the leader has already evaluated, as one *section* of keys and values for each
+//! database. Other entries contain a command, such as a change of the catalog or of a system record, or a write by an
+//! old release. Each member [evaluates](super::evaluate) such a command itself.
+//!
+//! # Invariants
+//!
+//! * An effect from the leader is written unconditionally. After a crash, databases can be at different log indexes, so
+//!   a decision that depends on their state could differ between members.
+//! * Evaluating a command gives the same effect on every member.
+//! * Each write batch includes its database's applied record, the id of the last entry in the batch. During a replay, a
+//!   database therefore skips the entries that it already has.
+//! * A caller gets the result of its entry only after the effect is published, so it can read its own write.
 
 mod batch;
 mod catalog;
@@ -39,7 +48,7 @@ use crate::{
     raft_types::{Entry, LogId, Membership, Outcome, StoredMembership, wire},
 };
 
-/// Applies the entries of the log. One caller passes them, in order.
+/// Applies log entries to the databases. Only one caller at a time may pass entries, in the order of the log.
 pub struct Applier {
     databases: Arc<Databases>,
     streams: Arc<Streams>,
@@ -50,22 +59,26 @@ impl Applier {
         Self { databases, streams }
     }
 
-    /// Applies one entry. Entries come in order.
+    /// Applies one entry, publishes its effect, and returns its result. Entries must be passed in the order of the log.
     ///
     /// # Errors
-    /// Only errors after which this member can't continue: the disk, corruption, a command of a newer version. Problems
-    /// of the request are part of the result.
+    /// Only errors after which this member cannot continue: the disk fails, data is corrupted, or the command needs a
+    /// newer version. If the request itself fails, its error is part of the returned result.
     pub(crate) fn apply(&self, entry: &Entry) -> Result<Outcome, StorageError> {
         let mut outcome = Outcome::default();
         self.apply_all([(Committed::new(entry), ())], |(), applied| outcome = applied)?;
         Ok(outcome)
     }
 
-    /// Applies entries as [`Self::apply`] does, and passes each result to `done` when its effect is published.
-    /// Consecutive effects and inserts are published together, so the caller limits their size.
+    /// Applies entries in order. Once the effect of an entry is published, calls `done` with the value that came with
+    /// the entry, and with the entry's result.
+    ///
+    /// Consecutive effects and inserts are published together, and their changes can stay in memory until then. The
+    /// caller should therefore limit how many bytes of entries it passes at once.
     ///
     /// # Errors
-    /// As [`Self::apply`].
+    /// The same fatal errors as for [`Self::apply`]. `done` is not called for entries that were unpublished at the time
+    /// of the error.
     pub(crate) fn apply_all<T>(
         &self,
         entries: impl IntoIterator<Item = (Committed, T)>,
@@ -76,10 +89,12 @@ impl Applier {
         let mut entries = entries.into_iter().peekable();
         let mut turn = None;
         while let Some((entry, caller)) = entries.next() {
+            // Hold the apply lock from the first entry of a group until the group is published. Other work, such as
+            // installing a snapshot or unlocking a database, then never sees a half-applied group.
             turn.get_or_insert_with(|| self.databases.apply_turn());
             assert!(
                 entries.peek().is_none_or(|(next, _)| next.log_id.index > entry.log_id.index),
-                "entries come in order"
+                "entries are applied in the order of their indexes"
             );
             let joins_next = entry.can_join() && entries.peek().is_some_and(|(next, _)| next.can_join());
             let log_id = entry.log_id;
@@ -95,6 +110,7 @@ impl Applier {
                 }
             };
             waiting.push((caller, Outcome(result)));
+            // A group also ends at an entry after which somebody wants a read snapshot of exactly that index.
             if !joins_next || self.databases.is_awaited(log_id.index) {
                 batch.publish(log_id, membership)?;
                 turn = None;
@@ -105,6 +121,9 @@ impl Applier {
     }
 }
 
+/// Stores a new membership in the admin database, unless that database already has this entry. Also records the
+/// membership in the log, where a starting member finds it before any database is open. Returns the membership with its
+/// log id.
 fn apply_membership(
     batch: &mut Batch<'_>,
     log_id: &LogId,
@@ -121,11 +140,14 @@ fn apply_membership(
     Ok(stored)
 }
 
+/// Applies the command of the entry `log_id` to `batch`, and returns the result for its proposer. For effects with
+/// several sections, this is the result of the last section.
 fn apply_command(
     batch: &mut Batch<'_>,
     log_id: &LogId,
     command: &Command,
 ) -> Result<CommandResult, StorageError> {
+    // If this member becomes the leader, its timestamps must not be earlier than this one.
     batch.databases.log().wall_clock().observe(command.now_ms);
     let mut result = match &command.action {
         Some(Action::CreateDatabase(action)) => catalog::create(batch, log_id, command, action)?,
@@ -137,7 +159,7 @@ fn apply_command(
         Some(Action::Effects(effects)) => {
             let mut result = CommandResult::default();
             for (position, section) in effects.sections.iter().enumerate() {
-                // Planted: half of a transaction is lost.
+                // Planted: a transaction's changes to its second database are lost.
                 if planted!(SkippedSection) && position == 1 && section.database_id != ADMIN.0 {
                     continue;
                 }
@@ -149,39 +171,47 @@ fn apply_command(
             }
             result
         }
+        // Any other command concerns at most one database, and each member evaluates it there.
         _ => {
-            within(batch, (log_id, command.now_ms), databases_of(command).pop().unwrap_or(ADMIN), |state| {
+            apply_to_database(batch, (log_id, command.now_ms), databases_of(command).pop().unwrap_or(ADMIN), |state| {
                 evaluate(state, command, log_id.index, Evaluator::Members, Leading::default())
                     .map(|effect| (effect.changes, effect.events.map(numbered), effect.result))
             })?
         }
     };
     result.format = wire::FORMAT;
-    // A replayed result has the index of the first try.
+    // The stored result of a retried write already has the index of the first attempt, and keeps it.
     if result.applied_index == 0 {
         result.applied_index = log_id.index;
     }
     Ok(result)
 }
 
+/// Adds the changes and events of an unencrypted `section` to `batch`. `entry` is the log id and the wall time of the
+/// entry that contains the section.
 fn apply_section(
     batch: &mut Batch<'_>,
     entry: (&LogId, i64),
     section: &Section,
 ) -> Result<CommandResult, StorageError> {
     let database_id = section.database_id;
-    within(batch, entry, DatabaseId(database_id), |state| {
+    apply_to_database(batch, entry, DatabaseId(database_id), |state| {
         let (changes, events) = from_section(section, state)?;
         Ok((changes, events, CommandResult { database_id, ..CommandResult::default() }))
     })
 }
 
+/// The result of a write to a database that was dropped or never created.
 fn no_database() -> CommandResult {
     refused(DocumentError::namespace_not_found("the database does not exist"))
 }
 
-/// Adds the changes that `effect` makes of a database's state, unless it has them or was dropped.
-fn within(
+/// Calls `effect` with the state of `database` before the entry `log_id`, and adds the returned changes and events to
+/// `batch`. `now_ms` is the entry's wall time, which is stored with the events.
+///
+/// Returns the result from `effect`. Without calling `effect`, returns an empty result if the database already has the
+/// entry, and a refusal if the database does not exist.
+fn apply_to_database(
     batch: &mut Batch<'_>,
     (log_id, now_ms): (&LogId, i64),
     database: DatabaseId,
@@ -189,17 +219,19 @@ fn within(
 ) -> Result<CommandResult, StorageError> {
     let (changes, events, result) = match batch.state_before(database, log_id) {
         Ok(Some(state)) => effect(state)?,
+        // This is a replay, and nobody waits for the result.
         Ok(None) => return Ok(CommandResult::default()),
-        // Dropped, or never created: the leader looks the name up again.
+        // The database was dropped, or never created. On this result, the leader looks up the database's name again.
         Err(StorageError::DatabaseNotFound(id)) if id == database => return Ok(no_database()),
-        // The other members have it: this one must not continue without it.
+        // The other members apply this entry, so skipping it here would make this member's data diverge.
         Err(error) => return Err(error),
     };
     batch.add(changes, events.map(|events| (now_ms, events)), log_id)?;
     Ok(result)
 }
 
-/// All events of an entry that is no transaction.
+/// Numbers the change events of an entry from 0, and wraps them for storage. `events` must be all events of the entry,
+/// so this does not suit a transaction, whose events are spread over several sections.
 pub fn numbered(mut events: Vec<Event>) -> Events {
     (0..).zip(&mut events).for_each(|(number, event)| event.number = number);
     Events { events, ..Events::default() }

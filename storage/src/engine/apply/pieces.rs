@@ -1,6 +1,8 @@
-//! An effect that is too large for one entry: earlier entries store its pieces in the database, and the last one applies it whole.
+//! Spreads an effect that is too large for one log entry over several entries.
 //!
-//! Pieces change no answer. Those that an interrupted write has left go with a later write to their database.
+//! The encoded section is cut into *pieces*. The earlier entries only store their pieces in the database, under keys
+//! that no query reads. The last entry joins the pieces, applies the whole effect atomically, and deletes them. If a
+//! write is interrupted, the leader removes its leftover pieces with a later write to that database.
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{DeletedRange, Events, KeyChange, Pieces, Section, key_change::Value};
@@ -8,12 +10,15 @@ use prost::Message;
 
 use crate::{engine::state::State, error::StorageError, instance::Key, raft_types::wire::WireError};
 
-/// The most bytes of a piece. Heartbeats share their connection with such an entry.
+/// The maximum size of a piece. Heartbeats share their connection with entries, so a larger piece would delay them
+/// longer.
 const PIECE_BYTES: usize = 16 << 20;
 
-/// The sections of consecutive entries that have the effect of `whole`.
+/// Splits `whole` into sections for consecutive entries, which together have the effect of `whole`. Each section but
+/// the last stores one piece. The last section carries the final piece and the number of stored pieces.
 pub fn split(whole: &Section) -> Vec<Section> {
     let bytes = Bytes::from(whole.encode_to_vec());
+    // Use as few pieces as possible, all of about the same size.
     let mut pieces = bytes.chunks(bytes.len().div_ceil(bytes.len().div_ceil(PIECE_BYTES)));
     let last = bytes.slice_ref(pieces.next_back().unwrap_or_default());
     let mut sections = Vec::new();
@@ -27,15 +32,18 @@ pub fn split(whole: &Section) -> Vec<Section> {
     sections
 }
 
-/// The section that deletes all pieces before `next`.
+/// Returns a section that deletes the pieces which an interrupted write has left behind. It goes into an entry before
+/// that of `next`, the database's next write.
 pub fn removal(next: &Section) -> Section {
     Section { ranges: vec![all_pieces()], ..empty_like(next) }
 }
 
-/// The section that ends with `pieces`, and deletes them.
+/// Reassembles the original section from the pieces stored in `state` and the final piece in `pieces`. The returned
+/// section also deletes the stored pieces.
 ///
 /// # Errors
-/// The disk fails, or this member's data differs from the leader's.
+/// The disk fails, a piece is missing, or the joined bytes cannot be decoded. The last two mean that this member's data
+/// differs from the leader's.
 pub fn join(pieces: &Pieces, state: &State) -> Result<Section, StorageError> {
     let mut bytes = Vec::with_capacity((pieces.stored as usize + 1) * PIECE_BYTES);
     for number in 0..pieces.stored {
@@ -50,12 +58,14 @@ pub fn join(pieces: &Pieces, state: &State) -> Result<Section, StorageError> {
     Ok(whole)
 }
 
-/// An entry without events would end the change streams of a database that records them.
+/// Returns a section without changes for the database of `other`. If `other` records events, the new section gets an
+/// empty list of events, because a write that records none would end the database's change streams.
 fn empty_like(other: &Section) -> Section {
     let events = other.events.as_ref().map(|_| Events::default());
     Section { database_id: other.database_id, events, ..Section::default() }
 }
 
+/// The key range that contains all stored pieces of a database.
 fn all_pieces() -> DeletedRange {
     DeletedRange { from: Key::PIECES.into(), to: Key::after_prefix(Key::PIECES).into() }
 }

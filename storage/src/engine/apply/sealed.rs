@@ -1,6 +1,10 @@
-//! Applies the sections of tenants' databases: at once with the key, or else later from a backlog.
+//! Applies the encrypted sections (`SealedSection`) that log entries contain for the databases of tenants.
 //!
-//! Invariant: an entry has the same result and the same effect on other databases, whoever has a tenant's key.
+//! If this member has the tenant's key, a section is applied immediately. Otherwise the section is added to the
+//! database's *backlog*, which is applied when the database is unlocked. Apply never waits for a key.
+//!
+//! Invariant: an entry's result, and its effect on other databases, do not depend on whether a member has the tenant's
+//! key.
 
 use std::sync::Arc;
 
@@ -15,10 +19,20 @@ use crate::{
     raft_types::{LogId, wire},
 };
 
-/// Bytes of a backlog that share a write batch.
+/// While a backlog is applied, its pending changes are written after about this many bytes of sections, to limit memory
+/// use.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Applies the section of `entry`, a log id and its wall time, or adds it to the backlog.
+/// Decrypts and applies a section for a tenant's `database`. `entry` is the log id and the wall time of the entry that
+/// contains the section.
+///
+/// If the database is locked or damaged, or the section needs a newer version of the tenant's key, adds the section to
+/// the backlog instead, and leaves the database locked. The result is the same in both cases. If the database does not
+/// exist, the result is a refusal.
+///
+/// # Errors
+/// `RolledBack` if the keystore has no tenant for the database. Other errors if the disk fails, or if the section
+/// cannot be decrypted or does not fit this member's data.
 pub fn apply(
     batch: &mut Batch<'_>,
     entry: (&LogId, i64),
@@ -27,11 +41,12 @@ pub fn apply(
 ) -> Result<CommandResult, StorageError> {
     let Ok(slot) = batch.databases.map().get(database) else { return Ok(no_database()) };
     let Some(lock) = slot.lock() else {
-        let what = format!("the keystore has no tenant for database {database}, whose sections are sealed");
+        let what = format!("the keystore has no tenant for database {database}, whose sections are encrypted");
         return Err(StorageError::RolledBack { what });
     };
     lock.backlog().note_section(entry.0.index, entry.1, sealed);
-    // Opening a database takes milliseconds, for which all others would wait. The tenant's own task does that.
+    // Opening a closed database takes milliseconds, during which the entries of all other databases would wait. So lock
+    // it if possible, and let the tenant's own task open it and apply the backlog.
     if !lock.is_locked() && slot.is_closed_with_files() {
         lock.lock_unless_requested();
     }
@@ -49,12 +64,14 @@ pub fn apply(
                 result => return result,
             }
         }
-        // It is damaged, or the leader has a newer version of the key. The backlog follows what is written.
+        // The database is damaged or was just locked, or the leader has used a newer version of the key. Write the
+        // pending changes first, because the backlog must continue exactly where the database's writes end.
         batch.write()?;
         lock.lock();
     }
     let applied_end = slot.applied_end();
     lock.backlog().append(applied_end, entry.0, entry.1, sealed);
+    // Have the tenant's key fetched, and the backlog applied once the key is there.
     lock.key_state.want_for_backlog();
     lock.key_state.request_review();
     batch.touched.add_unread(database);
@@ -62,11 +79,15 @@ pub fn apply(
 }
 
 impl Applier {
-    /// Writes to the instance of a locked database what it lacks of `backlog`, and publishes nothing. Any thread may,
-    /// since entries leave such an instance alone. `proceed` is asked before each part. Blocks.
+    /// Decrypts the parts of `backlog` that the locked database `instance` lacks, and writes them without publishing
+    /// them. Blocks.
+    ///
+    /// Any thread may call this, because new entries for a locked database go to its backlog and do not touch the
+    /// instance. `proceed` is called before each part, and cancels the work by returning an error.
     ///
     /// # Errors
-    /// Those of `proceed`; `Busy` if the key lacks a version; the disk fails, or the backlog is damaged.
+    /// `proceed` returns an error. `Busy` if a part needs a newer version of the tenant's key than this member has.
+    /// Other errors if the disk fails, or if the backlog is damaged or incomplete.
     pub(in crate::engine) fn apply_backlog(
         &self,
         instance: &Arc<DatabaseInstance>,
@@ -84,14 +105,16 @@ impl Applier {
         };
         let files = self.databases.backlog_files(id);
         self.apply_parts(instance, open, |take| backlog.read(&files, instance.writes_end(), take))?;
+        // If the last parts are missing, no later part reveals the gap.
         if instance.writes_end() < backlog.end() { Err(gap(instance)) } else { Ok(()) }
     }
 
-    /// As [`Applier::apply_backlog`], for a database of a copy that is no tenant's. `read` passes on the parts, whose sections need
-    /// no key. Blocks.
+    /// Writes the sections that were collected for a database while it was being copied from another member, without
+    /// publishing them. The database belongs to no tenant, so the sections are not encrypted, although they are stored
+    /// as backlog parts. `read` must pass each part, in order, to the function that it is given. Blocks.
     ///
     /// # Errors
-    /// Those of `read`; the disk fails, or a part is missing.
+    /// `read` returns an error, the disk fails, or a part is missing or malformed.
     pub(crate) fn apply_copied(
         &self,
         instance: &Arc<DatabaseInstance>,
@@ -101,6 +124,9 @@ impl Applier {
         self.apply_parts(instance, |plain| Section::decode(plain.bytes.clone()).map_err(malformed), read)
     }
 
+    /// Writes the backlog parts that `read` supplies to `instance`, and skips those that the instance already has.
+    /// `open` turns the bytes of a part into a section. Fails if a part does not directly follow the database's
+    /// previous write.
     fn apply_parts(
         &self,
         instance: &Arc<DatabaseInstance>,
@@ -109,6 +135,7 @@ impl Applier {
     ) -> Result<(), StorageError> {
         let new_batch = || Batch::new(&self.databases, &self.streams);
         let mut batch = new_batch();
+        // One more than the index of the database's last write, including the changes that are pending in `batch`.
         let mut end = instance.writes_end();
         let mut bytes = 0;
         read(&mut |part| {
@@ -122,7 +149,7 @@ impl Applier {
             if part.follows != end || section.database_id != instance.id().0 {
                 return Err(gap(instance));
             }
-            batch.take_in(instance);
+            batch.use_instance(instance);
             apply_section(&mut batch, (&wire::log_id_from_pb(log_id), part.now_ms), &section)?;
             end = log_id.index + 1;
             bytes += sealed.bytes.len();
@@ -137,8 +164,10 @@ impl Applier {
     }
 }
 
+/// A callback that receives the parts of a backlog in order.
 type TakePart<'a> = &'a mut dyn FnMut(&BacklogPart) -> Result<(), StorageError>;
 
+/// The error for a backlog in which a part is missing or malformed.
 fn gap(instance: &DatabaseInstance) -> StorageError {
     let why = "a part of it is missing".to_owned();
     instance.record(wire::WireError::Inconsistent { what: "its backlog", why })

@@ -1,4 +1,4 @@
-//! The changes of a database in the format of log entries.
+//! Converts between the `Changes` of one database and a `Section`, the form in which a log entry carries them.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,7 +14,10 @@ use crate::{
     raft_types::wire::WireError,
 };
 
-/// Encodes changes and their events. `replaced` has the values before them, of the keys for which a delta may be shorter.
+/// Encodes the `changes` of a database and their change `events` as a section of a log entry.
+///
+/// `replaced` has the previous values of large documents that the changes overwrite. Such a document is encoded as a
+/// delta if that saves at least half of its bytes.
 pub fn to_section(
     database: DatabaseId,
     changes: &Changes,
@@ -40,11 +43,13 @@ pub fn to_section(
     }
 }
 
-/// Lets events refer to the changes that have their documents, so that the log has these once.
+/// Replaces the document in each event by a reference to the change that writes the same document, so that the log
+/// entry contains the document only once. The reference is the change's position, counted from 1; 0 means none.
 fn without_copies(mut events: Events, changes: &Changes) -> Events {
     let mut with_document = events.events.iter_mut().filter(|event| !event.document.is_empty()).peekable();
     if with_document.peek().is_some() {
-        // An event shares its bytes with the change that it was made for, unless a later one has replaced that.
+        // An event and the change that it describes share one buffer, so comparing addresses is enough. If a later
+        // change has overwritten the document, no address matches, and the event keeps its own copy.
         let address = |bytes: &Bytes| (bytes.as_ptr(), bytes.len());
         let documents = (1..).zip(changes.keys()).filter(|(_, (key, _))| key.starts_with(Key::DOCUMENTS));
         let places: HashMap<_, u32> =
@@ -58,10 +63,11 @@ fn without_copies(mut events: Events, changes: &Changes) -> Events {
     events
 }
 
-/// Decodes the changes of `state`, and their events.
+/// Decodes `section` into changes and change events. `state` is the database before the entry, and supplies the old
+/// values for deltas and the stored pieces of a large effect. The events are `None` if the entry records none.
 ///
 /// # Errors
-/// The disk fails, or this member's data differs from the leader's.
+/// The disk fails, or this member's data differs from the leader's, so that a delta does not fit or a piece is missing.
 pub fn from_section(section: &Section, state: &State) -> Result<(Changes, Option<Events>), StorageError> {
     if let Some(pieces) = &section.pieces {
         return from_section(&pieces::join(pieces, state)?, state);
@@ -83,6 +89,7 @@ pub fn from_section(section: &Section, state: &State) -> Result<(Changes, Option
     let ranges = section.ranges.iter().map(|range| range.from.clone()..range.to.clone()).collect();
     let changes: Vec<(Bytes, Option<Bytes>)> =
         section.changes.iter().map(change).collect::<Result<_, _>>()?;
+    // Put back the documents that `without_copies` has replaced by references.
     let mut events = section.events.clone();
     for event in events.iter_mut().flat_map(|events| &mut events.events) {
         if let Some(place) = (std::mem::take(&mut event.document_change) as usize).checked_sub(1) {

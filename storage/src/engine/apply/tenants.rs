@@ -1,6 +1,8 @@
-//! Commands that decide which databases are a tenant's: changes of its record, and conversions.
+//! Applies the commands that decide which databases belong to a tenant: changes of a tenant's record, and conversions.
+//! A *conversion* puts an existing database under a tenant's key.
 //!
-//! Invariant: a database with a tenant's name is under that tenant's key, unless its record says that it awaits its conversion.
+//! Invariant: a database whose name matches a tenant's patterns is encrypted under that tenant's key, unless the
+//! database's catalog record has `awaits_conversion` set.
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, TenantId};
@@ -10,7 +12,7 @@ use coffer_proto::internal::v1::{
 };
 use prost::Message;
 
-use super::{batch::Batch, catalog::MAX_DATABASES, within};
+use super::{apply_to_database, batch::Batch, catalog::MAX_DATABASES};
 use crate::{
     engine::{
         databases::{DatabaseSlot, Databases, Lock},
@@ -23,13 +25,20 @@ use crate::{
     raft_types::{LogId, wire},
 };
 
-/// As many as there can be databases.
+/// Limit on the tenants that are not removed: as many as there can be databases.
 const MAX_TENANTS: usize = MAX_DATABASES;
 
-/// Limit on all records, with those of removed and erased tenants.
+/// Limit on all tenant records, including those of removed and erased tenants.
 const MAX_RECORDS: usize = 5 * MAX_TENANTS;
 
-/// Stores or removes a tenant's record. No proposer could check it, since a database may be created just before.
+/// Stores or removes a tenant's record, and updates which databases await a conversion. The result is a refusal if the
+/// record conflicts with existing databases, other tenants or the limits.
+///
+/// Other system records are validated by their proposer. A tenant's record must be checked during apply, because an
+/// entry just before this one may create a database with one of the tenant's names.
+///
+/// # Errors
+/// The disk fails, or a record of the admin database is unreadable.
 pub fn put(
     batch: &mut Batch<'_>,
     log_id: &LogId,
@@ -37,12 +46,13 @@ pub fn put(
     action: &PutSystemRecord,
 ) -> Result<CommandResult, StorageError> {
     let databases = batch.databases;
-    within(batch, (log_id, command.now_ms), ADMIN, |admin| {
+    apply_to_database(batch, (log_id, command.now_ms), ADMIN, |admin| {
         let mut effect = evaluate(admin, command, log_id.index, Evaluator::Members, Leading::default())?;
         if effect.result.error.is_none() {
             if let Some(why) = claim_names(databases, admin, action, &mut effect.changes)? {
                 return Ok((Changes::default(), None, refused(DocumentError::illegal_operation(why))));
             }
+            // Record which tenant has changed, so that a cache of the tenant records needs to read only that one again.
             let name = action.id.clone();
             let previous_index = last_tenant_change(admin)?.log_index;
             let change = TenantChange { format: wire::FORMAT, log_index: log_id.index, name, previous_index };
@@ -52,7 +62,11 @@ pub fn put(
     })
 }
 
-/// Marks the databases whose names a tenant gains, and frees those that it gives up. Returns what forbids the change.
+/// Validates the change of a tenant's record in `action`, and adds the resulting catalog updates to `changes`. Existing
+/// databases that the tenant's patterns now match are marked as awaiting conversion. Those that no longer match lose
+/// that mark.
+///
+/// Returns `Some(reason)` if the change must be refused. The caller must then discard `changes`.
 fn claim_names(
     databases: &Databases,
     admin: &State,
@@ -67,7 +81,7 @@ fn claim_names(
         None => return Ok(Some("the record of a tenant is malformed, or changes its id".to_owned())),
         new => new,
     };
-    if let Some(why) = new.as_ref().and_then(|new| obstacle(&tenants, old, new)) {
+    if let Some(why) = new.as_ref().and_then(|new| reason_to_refuse(&tenants, old, new)) {
         return Ok(Some(why));
     }
     if claimed(old) == claimed(new.as_ref()) {
@@ -78,6 +92,8 @@ fn claim_names(
     let gained = after.keys().filter(|name| !before.contains_key(*name)).map(|name| (name, true));
     for (name, is_gained) in freed.chain(gained) {
         let Some(record) = database_record(admin, name)? else { continue };
+        // A database that is already under the tenant's key cannot leave the tenant. An existing database can join only
+        // if the record announces a conversion; otherwise the proposer did not know of that database.
         if !is_gained && !record.awaits_conversion {
             return Ok(Some(format!("the database {name} exists: drop it first")));
         } else if is_gained && !new.as_ref().is_some_and(|new| new.is_converting) {
@@ -89,12 +105,15 @@ fn claim_names(
     Ok(None)
 }
 
-/// The patterns whose databases are a tenant's, or are to be converted. Those of a removed tenant only keep new databases out.
+/// The name patterns whose databases belong to `tenant` or await conversion to it. Empty for `None`, and for a removed
+/// tenant, whose patterns only prevent the creation of new databases.
 fn claimed(tenant: Option<&TenantRecord>) -> &[String] {
     tenant.filter(|tenant| tenant.removed_ms == 0).map_or(&[], |tenant| &tenant.databases)
 }
 
-fn obstacle(tenants: &TenantRecords, old: Option<&TenantRecord>, new: &TenantRecord) -> Option<String> {
+/// Returns the reason why the tenant record `new` may not replace `old` (`None` for a new tenant): a limit on tenants
+/// is reached, or a pattern overlaps those of another tenant. Returns `None` if the record is acceptable.
+fn reason_to_refuse(tenants: &TenantRecords, old: Option<&TenantRecord>, new: &TenantRecord) -> Option<String> {
     let is_added = new.removed_ms == 0 && old.is_none_or(|old| old.removed_ms != 0);
     if is_added && tenants.present() >= MAX_TENANTS {
         return Some(format!("the limit of {MAX_TENANTS} tenants is reached: use another replica set"));
@@ -110,10 +129,15 @@ fn obstacle(tenants: &TenantRecords, old: Option<&TenantRecord>, new: &TenantRec
     Some(format!("{pattern} overlaps the databases of the tenant {}", other.name))
 }
 
-/// Puts a database under its tenant's key, without closing it. Its earlier files and entries are replaced in the background.
+/// Puts an existing database under its tenant's key, without closing the database. Its earlier files and log entries
+/// are replaced in the background. The result is a refusal if the database does not await this conversion.
 ///
-/// Each step is durable before the next: the database's files, the keystore, the admin database. So whoever replays the log
-/// without the tenant's key can skip all that the database had before.
+/// Three steps become durable in this order: the database is flushed, the keystore records its tenant, and the admin
+/// database clears `awaits_conversion`. So whenever the keystore says that the tenant's key is needed, the files have
+/// all earlier entries, and a replay without that key can skip them.
+///
+/// # Errors
+/// Encryption is off on this member, the disk fails, or the keystore cannot be replaced.
 pub fn convert(
     batch: &mut Batch<'_>,
     log_id: &LogId,
@@ -122,25 +146,29 @@ pub fn convert(
 ) -> Result<CommandResult, StorageError> {
     let databases = batch.databases;
     let id = DatabaseId(action.database_id);
-    // No checkpoint, image or rotation sees it half done.
+    // Exclude checkpoints, images and key rotations, which must not see a half-converted database.
     let _structure = databases.structure();
     let mut changes = Changes::default();
     let mut result = CommandResult::default();
+    // `None`: the admin database already has this entry. `Some(None)`: the database does not await this conversion.
     let found =
-        batch.state_before(ADMIN, log_id)?.map(|admin| awaiting(databases, admin, action)).transpose()?;
-    // A restore may not have loaded it, and a replay may find it dropped.
+        batch.state_before(ADMIN, log_id)?.map(|admin| record_to_convert(databases, admin, action)).transpose()?;
+    // The database can be absent: a restore may not have loaded it, and a replay may find it dropped by a later entry.
     let slot = databases.map().get(id).ok();
     match &found {
         Some(Some(record)) => {
             let record = DatabaseRecord { awaits_conversion: false, ..record.clone() };
             changes.put(Key::database(&action.name), record.encode_to_vec());
+            // During a replay, the keystore may already have the conversion, and then the slot has a lock.
             if let Some(slot) = slot.as_ref().filter(|slot| slot.lock().is_none()) {
-                seal(batch, log_id, command, slot, TenantId(action.tenant_id))?;
+                put_under_tenant_key(batch, log_id, command, slot, TenantId(action.tenant_id))?;
             }
         }
         Some(None) => result = refused(DocumentError::illegal_operation("the database awaits no conversion")),
         None => {}
     }
+    // If this entry has converted the database, now or before a restart, remember the newest log time in its records.
+    // The leader has supplied that time, because this member may be unable to read the database from now on.
     let conversion = databases.keyring().tenant_of(id).and_then(|mark| mark.conversion);
     if conversion.is_some_and(|conversion| conversion.log_index == log_id.index) {
         slot.iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.backlog().note_time(action.time_ms));
@@ -151,8 +179,10 @@ pub fn convert(
     Ok(result)
 }
 
-/// The record of the database, if it awaits this conversion.
-fn awaiting(
+/// Returns the catalog record of the database that `action` names, if the conversion is valid: the database has the
+/// expected id, awaits a conversion, and its name belongs to the expected tenant, which is not being removed. Otherwise
+/// returns `None`.
+fn record_to_convert(
     databases: &Databases,
     admin: &State,
     action: &ConvertDatabase,
@@ -164,7 +194,10 @@ fn awaiting(
     Ok(record.filter(|record| is_owned && record.awaits_conversion && record.id == action.database_id))
 }
 
-fn seal(
+/// Performs this member's part of a conversion: flushes the database in `slot`, records its `tenant` in the keystore,
+/// and gives the slot a lock. If this member holds the tenant's key, the database stays available, and its new files
+/// use that key. Otherwise the database is locked until the key arrives.
+fn put_under_tenant_key(
     batch: &mut Batch<'_>,
     log_id: &LogId,
     command: &Command,
@@ -174,13 +207,15 @@ fn seal(
     let databases = batch.databases;
     databases.check_takes_images()?;
     let instance = databases.instance(slot.id())?;
-    // It counts as a write: the first sealed section follows it, and no backup takes the database for unchanged.
+    // Record the conversion as an empty write to the database. The first encrypted section then follows this entry on
+    // every member, and no backup mistakes the database for unchanged.
     if batch.state_before(slot.id(), log_id)?.is_some() {
         let events = (!command.skips_events).then(|| (command.now_ms, Events::default()));
         batch.add(Changes::default(), events, log_id)?;
     }
     batch.write()?;
     instance.flush()?;
+    // Source snapshots for copies to other members still have the database in its unconverted form.
     databases.source_snapshots().remove_with_lock_held(|name| name.database == slot.id())?;
     databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
     let lock = Lock::new(databases.key_state(tenant), BacklogNote::default());
