@@ -1,4 +1,4 @@
-//! The way of a transaction through the sequencers of its databases to the log.
+//! Commits a transaction: takes the sequencers of all its databases, and proposes its changes as one log entry.
 
 use std::sync::Arc;
 
@@ -19,17 +19,21 @@ use crate::submission::{applied, sequenced};
 use crate::time::{Deadline, now_ms};
 
 impl Serving {
-    /// Runs an evaluation of a transaction where it may block, within the limits of its request.
+    /// Runs `work`, a part of a transaction's statement, on a thread that may block, within the memory limit and the
+    /// deadline of the current request.
     pub async fn evaluate<T>(&self, work: impl FnOnce() -> T) -> T {
         self.sequencers.evaluate_statement(work).await
     }
 
-    /// Commits the transaction `id`, which has begun in `term` and has written something. Returns its log index.
+    /// Commits the transaction `id`, which began in `term` and has written something. Returns the log index of its
+    /// entry once that is applied.
     ///
-    /// Once it is submitted, it ignores the deadline: within one term its outcome is never left open.
+    /// `deadline` is ignored once the commit has been submitted to a sequencer, so that the outcome of a commit is
+    /// never left open within one term.
     ///
     /// # Errors
-    /// After `OutcomeUnknown` the next leader knows. After all others it has not committed, and never will.
+    /// After `OutcomeUnknown`, only the next leader can say whether the transaction has committed. After any other
+    /// error, it has not committed and never will.
     pub fn commit<'a>(
         &'a self,
         (id, term): (&'a RetryToken, u64),
@@ -44,6 +48,7 @@ impl Serving {
                 return Err(ServiceError::NotLeader(LeaderHint::default()));
             }
             record_first_feature(self, deadline).await;
+            // If the names of databases have changed since the transaction's snapshot, preparing can block.
             let databases = match transaction.has_older_names(self.engine.transactions()) {
                 true => {
                     self.sequencers
@@ -67,8 +72,10 @@ impl Serving {
                 seed: rand::random(),
                 ..Command::default()
             };
-            // Kept until it is applied: who waits for its locks needs a snapshot with it.
+            // This reference keeps the transaction's locks until the entry is applied, because whoever gets a lock next
+            // needs a snapshot that includes the commit.
             let commit = Arc::new(Commit { term, transaction, command });
+            // Every commit takes its sequencers in ascending order of database ids, so commits can't deadlock.
             let mut loans = Vec::with_capacity(others.len());
             for database in others {
                 match sequenced(self.sequencers.submit(*database, Work::Lend(term), None)?).await? {

@@ -1,4 +1,4 @@
-//! The states of a member.
+//! The states of a member, and the problems that a serving member can report.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,27 +6,27 @@ use std::fmt;
 use coffer_proto::help::HelpCode;
 use coffer_proto::v1 as pb;
 
-/// Where a member is in its life.
+/// The stage of a member between the start and the exit of its process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum MemberState {
-    /// It reads its configuration and opens its directory.
+    /// The member reads its configuration and opens its data directory.
     Starting,
-    /// It is alive without its master key: no data is readable.
+    /// The process runs, but doesn't have its master key, so no data is readable.
     Sealed,
-    /// Unsealed: asks its peers what they remember, or recovers its storage.
+    /// The member has its keys, and runs the rollback check with its peers or recovers its storage.
     Recovering,
-    /// It takes part in Raft and answers clients.
+    /// The member takes part in Raft and answers clients.
     Serving,
-    /// It is on its way out.
+    /// The member is shutting down. No other state follows.
     Stopping,
 }
 
 impl MemberState {
-    /// Every state, in order of life.
+    /// All states, in the order in which a member passes through them.
     pub const ALL: [Self; 5] =
         [Self::Starting, Self::Sealed, Self::Recovering, Self::Serving, Self::Stopping];
 
-    /// The name as metrics and logs have it.
+    /// The name of the state in metrics and logs.
     pub fn name(self) -> &'static str {
         match self {
             Self::Starting => "starting",
@@ -56,42 +56,43 @@ impl From<MemberState> for pb::MemberState {
     }
 }
 
-/// A state with its reason.
+/// A member's state, with the reason for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// The state.
+    /// The member's state.
     pub state: MemberState,
-    /// Why it is in that state, for a person; of a member that serves, what is wrong with it: empty in health.
+    /// Why the member is in this state, as text for an operator. In the state Serving, it lists the current problems,
+    /// and is empty if the member is healthy.
     pub reason: String,
 }
 
-/// The member has no data to answer from.
+/// The error of a call that needs data while the member is not in the state Serving.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this member is {state}: {reason}")]
 pub struct NotServing {
-    /// The state that it is in.
+    /// The member's current state.
     pub state: MemberState,
-    /// Why, for a person.
+    /// Why the member is in that state, as text for an operator.
     pub reason: String,
 }
 
-/// A thing that can be wrong. One text each, the latest.
+/// A kind of problem that degrades a member without stopping it. A member keeps the latest text for each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Concern {
-    /// The customer's key cannot be reached, or was denied once.
+    /// The customer key can't be reached, or access to it was denied but the member has not stopped yet.
     Key,
-    /// The replica set was not started yet, or this member not added to it.
+    /// The replica set has not been initialized yet, or this member has not been added to it.
     Set,
-    /// Nobody leads.
+    /// This member has known no leader for some time.
     Leader,
-    /// Members do not answer their leader.
+    /// This member leads, and some other members don't answer it.
     Peers,
-    /// The replica set knows this member by another address.
+    /// The membership has another address for this member than its configuration.
     Address,
 }
 
 impl Concern {
-    /// The page that explains it; that of the key depends on what was found.
+    /// The help code for this concern. `None` for the customer key, whose code depends on the key service's error.
     fn help(self) -> Option<HelpCode> {
         match self {
             Self::Key => None,
@@ -103,12 +104,12 @@ impl Concern {
     }
 }
 
-/// Everything that is wrong now.
+/// The current concerns of a member, each with its text.
 #[derive(Debug, Default)]
 pub(super) struct Concerns(BTreeMap<Concern, String>);
 
 impl Concerns {
-    /// Sets or clears a concern. Returns whether that is a change.
+    /// Sets the text of `concern`, or clears the concern if `text` is `None`. Returns whether anything has changed.
     pub(super) fn set(&mut self, concern: Concern, text: Option<String>) -> bool {
         match text {
             Some(text) => {
@@ -122,12 +123,12 @@ impl Concerns {
         }
     }
 
-    /// The page of the first that has one.
+    /// The help code of the first concern that has one, in the order of the variants.
     pub(super) fn help(&self) -> Option<HelpCode> {
         self.0.keys().find_map(|concern| concern.help())
     }
 
-    /// All of it in one line; empty when nothing is wrong.
+    /// The texts of all concerns, joined with semicolons; empty if there are none.
     pub(super) fn text(&self) -> String {
         self.0.values().map(String::as_str).collect::<Vec<_>>().join("; ")
     }

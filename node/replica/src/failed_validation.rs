@@ -1,15 +1,17 @@
-//! What a failed validation says to a person: fields and rules, out of the `errInfo` that programs read.
+//! Builds a readable message for a document that failed validation, from the structured `errInfo` that programs read.
+//! The message names fields and rules, but none of the document's values.
 
 use bson::{Bson, Document};
 use coffer_document::decode_document;
 
-/// Number of reasons in a message. `errInfo` contains the others.
+/// The maximum number of reasons in a message. `errInfo` contains the others.
 const MAX_REASONS: usize = 5;
 
-/// Letters of a field's name that a message shows.
+/// The maximum number of characters of a field's name in a message.
 const MAX_NAME: usize = 80;
 
-/// The message for a document rejected with these details; `None` if they are empty.
+/// Builds the message from `details`, the BSON details of a `DocumentValidationFailure`. Returns `None` if they can't
+/// be decoded or contain no reason.
 pub fn message(details: &[u8]) -> Option<String> {
     let details = decode_document(details).ok()?;
     let reasons = details.get_document("errInfo").ok()?.get_document("details").ok()?;
@@ -23,7 +25,8 @@ pub fn message(details: &[u8]) -> Option<String> {
     Some(format!("Document failed validation: {}{more}", found.join("; ")))
 }
 
-/// Adds what does not hold in an entry of the explanation, which is about `field` or names another one.
+/// Appends to `found` a phrase for each failed rule in `entry`, a node of the `errInfo` tree, and in its descendants.
+/// `field` is the path that the parent node is about. Stops descending once `found` has more than `MAX_REASONS`.
 fn collect(entry: &Document, field: &str, found: &mut Vec<String>) {
     if found.len() > MAX_REASONS {
         return;
@@ -36,18 +39,18 @@ fn collect(entry: &Document, field: &str, found: &mut Vec<String>) {
     };
     let rule = entry.get_str("operatorName").unwrap_or_default();
     if let Ok(reason) = entry.get_str("reason") {
-        // A negation names the field of what it negates.
+        // For a negation, the path of the field is in the details of the negated rule.
         let negated = entry.get_document("details").and_then(|details| details.get_str("path"));
-        found.push(format!("{}{rule}: {reason}", about(negated.unwrap_or(&field))));
+        found.push(format!("{}{rule}: {reason}", field_prefix(negated.unwrap_or(&field))));
     }
     for (list, what) in [("missingProperties", "is missing"), ("additionalProperties", "is not allowed")] {
         for name in entry.get_array(list).into_iter().flatten().filter_map(Bson::as_str) {
             let name = if field.is_empty() { name.to_owned() } else { format!("{field}.{name}") };
             let by = if rule.is_empty() { String::new() } else { format!(" ({rule})") };
-            found.push(format!("{}{what}{by}", about(&name)));
+            found.push(format!("{}{what}{by}", field_prefix(&name)));
         }
     }
-    // How a rule was written is no reason.
+    // `specifiedAs` only quotes the validator's rule, whose keys must not be mistaken for reasons.
     for (_, value) in entry.iter().filter(|(name, _)| *name != "specifiedAs") {
         match value {
             Bson::Document(inner) => collect(inner, &field, found),
@@ -59,8 +62,9 @@ fn collect(entry: &Document, field: &str, found: &mut Vec<String>) {
     }
 }
 
-/// The name of a field before what is said of it; nothing for the whole document.
-fn about(field: &str) -> String {
+/// Returns the quoted and possibly shortened name of `field` with a trailing space, as the prefix of a reason. An empty
+/// `field` means the whole document, and gives an empty prefix.
+fn field_prefix(field: &str) -> String {
     let shown: String = field.chars().take(MAX_NAME).collect();
     match field {
         "" => String::new(),
@@ -76,6 +80,7 @@ mod tests {
 
     use super::*;
 
+    /// The message for `document` when `validator` rejects it.
     fn said(validator: Document, document: Document) -> Option<String> {
         let reasons = Filter::parse(&validator).unwrap().explain_mismatch(&document);
         message(&doc! { "errInfo": { "failingDocumentId": 1, "details": reasons } }.to_vec().unwrap())

@@ -1,4 +1,5 @@
-//! The feature version that commands may use, and the leader's work to raise it.
+//! The feature version in force, which limits what commands may use during a rolling upgrade, and the task that raises
+//! it once all members support a higher version.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,23 +14,26 @@ use crate::refusal::{Refusal, RefusalKind};
 use crate::system_records::{self, Expect};
 use crate::time::Deadline;
 
-/// How often a member looks whether all have told a higher version, and how long it waits after a failed record.
+/// How often [`raise_features`] checks the versions that members have reported, and how long it waits after failing to
+/// write the record.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a record may take.
+/// The timeout for writing the system record of a feature version.
 const RECORD_LIMIT: Duration = Duration::from_secs(5);
 
 impl Serving {
-    /// The features in force: no command that needs more may be proposed.
+    /// The features in force; no command that needs others may be proposed. This is the highest version with a system
+    /// record. Until there is a record, it is the lowest version among the members, where a member that has not
+    /// reported its version counts as the oldest.
     pub fn features(&self) -> Features {
-        // The membership in the log, which may not be applied yet: its members receive what is proposed now.
+        // Use the last membership in the log even if it isn't applied yet: its members receive what is proposed now.
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         self.engine.system().features_in_force(metrics.id, metrics.membership_config.membership())
     }
 
-    /// As [`Serving::features`], for what proposes nothing. Until the log has a record, members that this one has not heard from
-    /// don't count.
+    /// Like [`Serving::features`], for operations that propose nothing. Until a version is recorded, members that have
+    /// not reported their version to this member are ignored, instead of counting as the oldest.
     pub fn reported_features(&self) -> Features {
         self.engine.system().recorded_features().unwrap_or_else(|| {
             let metrics = self.raft.metrics();
@@ -38,15 +42,15 @@ impl Serving {
     }
 }
 
-/// Refuses what needs a `feature` that is not `in_force`.
+/// Checks that `feature` is among the features `in_force`.
 ///
 /// # Errors
-/// `CommandNotSupported`.
+/// `CommandNotSupported`, with the advice to upgrade all members.
 pub fn require(in_force: Features, feature: Feature) -> Result<(), Refusal> {
     require_version(in_force, feature.since())
 }
 
-/// As [`require`], for all features of a `version`.
+/// Like [`require`], but checks that the feature version `in_force` is at least `version`.
 pub(crate) fn require_version(in_force: Features, version: u32) -> Result<(), Refusal> {
     if in_force.covers(version) {
         return Ok(());
@@ -55,7 +59,9 @@ pub(crate) fn require_version(in_force: Features, version: u32) -> Result<(), Re
     Err(Refusal { kind: RefusalKind::State, ..Refusal::new(ErrorCode::CommandNotSupported, message) })
 }
 
-/// Whenever all members have told their leader a higher version than the one in force, puts that into the log.
+/// Raises the feature version in force, by writing a system record whenever all members have reported a higher version
+/// than the recorded one. The write succeeds only on the leader. Never returns, and stays idle once this program's own
+/// version is recorded.
 pub async fn raise_features(serving: &Serving) -> Infallible {
     loop {
         let recorded = serving.engine.system().recorded_features();
@@ -75,15 +81,18 @@ pub async fn raise_features(serving: &Serving) -> Infallible {
     }
 }
 
-/// Before a write: gives a new replica set its first record, so that no acknowledged write has used a version that a later leader
-/// doesn't know of. What keeps the record from being written is left for the write to meet.
+/// Records the feature version in force if the replica set has no such record yet. Called before each write, so that no
+/// acknowledged write uses a version that a later leader doesn't know to be in force.
+///
+/// A failure is ignored, because the write that follows runs into the same cause and reports it.
 pub(crate) async fn record_first_feature(serving: &Serving, deadline: &Deadline) {
     if serving.engine.system().recorded_features().is_none() {
         record(serving, serving.features(), deadline.left()).await;
     }
 }
 
-/// Returns whether it has added the record of `features`.
+/// Writes the system record that puts `features` in force. Returns `false` if the write fails, the record already
+/// exists, or the version is too old to have such a record.
 async fn record(serving: &Serving, features: Features, limit: Duration) -> bool {
     let (Some(id), kind) = (features.record_id(), SystemKind::Parameter.number()) else { return false };
     let put = system_records::put(&serving.raft, kind, &id, Expect::Absent, Vec::new(), limit).await;

@@ -1,11 +1,12 @@
-//! Which help page explains a failure: one exhaustive match for each enum of errors that an operator meets.
+//! Maps errors to the help codes whose pages explain them to an operator. The matches on the errors of the keystore and
+//! of storage are exhaustive, so that a new variant needs a decision here.
 
 use coffer_keyring::{FileError, KeystoreError};
 use coffer_proto::help::HelpCode;
 use coffer_storage::StorageError;
 use coffer_storage::encrypted_fs::EncryptedFsError;
 
-/// The page of a failure of the keystore; `None` where only a bug of the caller leads there.
+/// The help code for a keystore error; `None` for errors that only a bug in the calling code can cause.
 pub fn of_keystore(error: &KeystoreError) -> Option<HelpCode> {
     Some(match error {
         KeystoreError::File(error) => of_file(error),
@@ -30,6 +31,7 @@ pub fn of_keystore(error: &KeystoreError) -> Option<HelpCode> {
     })
 }
 
+/// The help code for a failure to read or write a file of the keystore.
 fn of_file(error: &FileError) -> HelpCode {
     match error {
         FileError::Io { .. } | FileError::FailStop { .. } => HelpCode::DiskFailure,
@@ -40,7 +42,7 @@ fn of_file(error: &FileError) -> HelpCode {
     }
 }
 
-/// The page of a failure of storage; `None` where the caller was wrong, or gone.
+/// The help code for a storage error; `None` for errors without a page, such as an invalid or cancelled request.
 pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
     Some(match error {
         StorageError::Engine { .. } | StorageError::Io { .. } | StorageError::Record { .. } => {
@@ -63,6 +65,8 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
     })
 }
 
+/// The help code for an error of the encrypting file system. What is not about keys or formats counts as a disk
+/// failure.
 fn of_encrypted_fs(error: &EncryptedFsError) -> HelpCode {
     match error {
         EncryptedFsError::WrongKey { .. }
@@ -74,7 +78,8 @@ fn of_encrypted_fs(error: &EncryptedFsError) -> HelpCode {
     }
 }
 
-/// The suffix of a printed or logged error: the code, and the command that shows its page.
+/// The text to append to a printed or logged error: the help code, and the command that shows its page. Empty if `code`
+/// is `None`.
 pub fn hint(code: Option<HelpCode>) -> String {
     code.map(|code| format!("{code}, explained by {}", code.hint())).unwrap_or_default()
 }

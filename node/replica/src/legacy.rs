@@ -1,4 +1,5 @@
-//! Proposing while older members are in the replica set.
+//! Proposes batches in a replica set with members of an older release. These members evaluate each command themselves
+//! instead of applying the leader's effects, so commands can't share log entries.
 
 use coffer_proto::internal::v1::CommandResult;
 use coffer_proto::internal::v1::command::Action;
@@ -13,17 +14,20 @@ use crate::refusal::Refusal;
 use crate::validation_warnings::warned;
 
 impl Proposer {
-    /// Whether [`Proposer::share_entries`] can be used: all members know effects.
+    /// Whether [`Proposer::share_entries`] can be used, which requires that all members can apply effects.
     pub fn can_share_entries(&self) -> bool {
         self.serving.features().has(Feature::Effects)
     }
 
-    /// Proposes the next parts of the call's write concurrently. In an `ordered` batch, which needs a retry token, each
-    /// takes effect only if the previous one has: otherwise its result says that it did not run. Only for replica
-    /// sets that [can't share entries](Proposer::can_share_entries), and so have no locks.
+    /// Submits all `actions` as the next parts of the call without waiting in between, and then returns their results
+    /// in order.
+    ///
+    /// In an `ordered` batch, which needs a retry token, a part takes effect only if the previous part has succeeded;
+    /// otherwise its result says that it did not run. Use this only in replica sets that [can't share
+    /// entries](Proposer::can_share_entries). These have no locks either, which could reorder the parts.
     ///
     /// # Errors
-    /// As [`Proposer::next_part`]. Parts without a result may have taken effect.
+    /// As [`Proposer::next_part`]. Any of the parts may then have taken effect.
     pub async fn next_parts(
         &mut self,
         actions: Vec<Action>,
@@ -46,15 +50,17 @@ impl Proposer {
         Ok(results)
     }
 
-    /// Takes back the numbers of the last parts, which have not run.
+    /// Lowers the number of the next part by `parts`. Call this for the last parts of an ordered batch that did not
+    /// run, so that their numbers are used again.
     pub fn take_back(&mut self, parts: usize) {
         self.part = self.part.saturating_sub(u32::try_from(parts).unwrap_or(u32::MAX));
     }
 
-    /// Checks that all members support an action, before the first part of its call is proposed.
+    /// Checks that all members support `action`. Call this before proposing the first part of a call, so that the call
+    /// doesn't fail halfway.
     ///
     /// # Errors
-    /// `CommandNotSupported`.
+    /// `CommandNotSupported` if the action needs a higher feature version than the one in force.
     pub fn check_supported(&self, action: &Action) -> Result<(), Refusal> {
         require_version(self.serving.features(), required_feature(action))
     }

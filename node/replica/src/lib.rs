@@ -1,12 +1,18 @@
-//! A member of a replica set: Raft, and the services that all layers above use.
+//! One member of a replica set: its Raft instance, and the services built on Raft that all higher crates use.
 //!
-//! [`Member`] contains its identity and state; `transport` carries Raft between members; `propose` adds commands to the
-//! log and waits for their results; `leadership` and `read_index` confirm that this member still leads; `transfer` and
-//! `membership` change the leader and the members; `system_records` are the replica set's own records; `trust` says which
-//! peers get data; `scheduler` runs background work fairly; `requests` keeps clients within their memory, and off Raft's threads. Errors, deadlines and limits are
-//! here too, since all callers share them.
+//! - [`Member`] holds the member's identity and state, and [`Serving`] what exists only while Raft runs.
+//! - `transport` carries Raft's messages between members, and `peer_calls` makes the other calls to peers.
+//! - `propose` adds commands to the log and waits for their results. `sequencers` orders the writes of each database.
+//! - `leadership` and `read_index` confirm that this member is still the leader, for linearizable reads.
+//! - `transfer` changes the leader, and `membership` adds, promotes and removes members.
+//! - `system_records` writes the replica set's own records, such as settings and users.
+//! - `trust` decides which peers may send and receive data.
+//! - `scheduler` runs background work so that every database and tenant gets its turn.
+//! - `requests` and `gate` limit the memory and the number of client requests, and keep heavy ones off Raft's threads.
 //!
-//! Invariant: nothing here depends on clients' commands, or on the customer key.
+//! Errors, deadlines and limits are defined here too, because all callers share them.
+//!
+//! Invariant: nothing in this crate depends on the commands of clients, or on the customer key.
 
 mod channels;
 mod commit;
@@ -71,5 +77,6 @@ pub use transfer::{HandOverError, Ineligible, hand_over, transfer};
 pub use trust::{Claim, KnownKeys, PeerTrust};
 pub use validation_warnings::{VALIDATION_WARNINGS, warned};
 
-/// A large future that another crate awaits. That of an `async fn` is checked and compiled again wherever it is awaited.
+/// A boxed future, returned instead of a large `async fn` future that another crate awaits. This saves build time: an
+/// unboxed future is type-checked and compiled again wherever it is awaited.
 pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

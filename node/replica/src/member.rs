@@ -1,8 +1,8 @@
 //! A member of a replica set: its identity, its state, and its services.
 //!
 //! Invariants:
-//! - The state goes Starting → Sealed ⇄ retry → Recovering → Serving → Stopping, and never back to data without keys:
-//!   [`Member::serving`] only returns in the state Serving.
+//! - The state goes Starting → Sealed ⇄ retry → Recovering → Serving → Stopping. Data is never reachable without keys,
+//!   because [`Member::serving`] succeeds only in the state Serving.
 //! - The progress reported to peers ([`Member::stamp`]) never decreases within one process.
 
 use std::collections::BTreeMap;
@@ -32,7 +32,8 @@ use crate::scheduler::Scheduler;
 use crate::sequencers::Sequencers;
 use crate::trust::{PeerTrust, Showing};
 
-/// A member: shared by the boot, the services and the health loop.
+/// The process-wide state of one member, shared by the startup code, the network services and the health monitors. It
+/// exists in every state, also while the member is sealed. What needs keys and a running Raft is in [`Serving`].
 pub struct Member {
     identity: MemberIdentity,
     limits: Limits,
@@ -41,13 +42,16 @@ pub struct Member {
     condition: watch::Sender<Condition>,
     log: OnceLock<LogStore>,
     incarnation: AtomicU64,
+    /// `Some` only in the state Serving.
     serving: RwLock<Option<Arc<Serving>>>,
     warnings: RwLock<Vec<String>>,
     concerns: Mutex<Concerns>,
-    /// It is shutting down, and doesn't accept leadership.
+    /// Set when a shutdown begins, while the member still serves. From then on it refuses to take over leadership.
     stopping: AtomicBool,
     draining: CancellationToken,
+    /// The addresses of the members in the configuration, by id. Used until the log has a membership.
     configured: OnceLock<BTreeMap<u64, String>>,
+    /// Addresses, by peer id, that this member dials instead of the addresses in the membership.
     routes: OnceLock<BTreeMap<u64, String>>,
     peer_channels: PeerChannels,
     freshness: Freshness,
@@ -56,7 +60,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member that is Starting.
+    /// Creates a member in the state Starting.
     pub fn new(identity: MemberIdentity, limits: Limits) -> Arc<Self> {
         let reason = "reading the configuration and opening the data directory".to_owned();
         let (condition, _) = watch::channel(Condition { state: MemberState::Starting, reason });
@@ -82,55 +86,57 @@ impl Member {
         })
     }
 
-    /// Who it is.
+    /// The ids of this member and its replica set, and the member's address.
     pub fn identity(&self) -> &MemberIdentity {
         &self.identity
     }
 
-    /// How much it takes on at once.
+    /// The configured limits on requests, cursors and transactions.
     pub fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// Runs the requests of clients.
+    /// The memory budget and the threads with which client requests run.
     pub fn requests(&self) -> &Requests {
         &self.requests
     }
 
-    /// Notified when a leader's stream to this member has ended.
+    /// Notified when the stream on which a leader sends appends to this member has ended. The leader may have died, so
+    /// the task that starts early elections waits for this signal.
     pub(crate) fn stream_ended(&self) -> &Notify {
         &self.stream_ended
     }
 
-    /// How long the process runs.
+    /// The time since this `Member` was created, at the start of the process.
     pub fn uptime(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// The state and its reason.
+    /// The current state, with the reason for it.
     pub fn condition(&self) -> Condition {
         self.condition.borrow().clone()
     }
 
-    /// The state.
+    /// The current state, without the reason.
     pub fn state(&self) -> MemberState {
         self.condition.borrow().state
     }
 
-    /// The page that explains what is wrong with a member that serves; `None` in health.
+    /// The help code of the first current [`Concern`] that has one. `None` if the member is healthy, or if the only
+    /// concern is the customer key.
     pub fn concern_help(&self) -> Option<HelpCode> {
         self.concerns.lock().help()
     }
 
-    /// Follows the state.
+    /// Subscribes to changes of the state and its reason.
     pub fn watch(&self) -> watch::Receiver<Condition> {
         self.condition.subscribe()
     }
 
-    /// What it serves with.
+    /// Returns Raft, the databases and the other services of a running member.
     ///
     /// # Errors
-    /// The member is not in the state Serving.
+    /// The member is not in the state Serving. The error contains the current state and its reason.
     pub fn serving(&self) -> Result<Arc<Serving>, NotServing> {
         let serving = self.serving.read().clone();
         serving.ok_or_else(|| {
@@ -139,13 +145,14 @@ impl Member {
         })
     }
 
-    /// Ends when the member drains: the streams between members end with it, or a stop would wait for them.
+    /// The token that [`Member::drain`] cancels. Long-lived streams, such as those between members, must end when it is
+    /// cancelled, or the shutdown would wait for them.
     pub fn draining(&self) -> &CancellationToken {
         &self.draining
     }
 
-    /// The other members, by id, with the address of each: those of the replica set, learners included, or, before this
-    /// member knows it, those of its configuration.
+    /// The addresses of all other members, including learners, by id. They come from the last applied membership, or
+    /// from the configuration while the log is not open or has no membership.
     pub fn peers(&self) -> BTreeMap<u64, String> {
         let mut peers: BTreeMap<u64, String> = match self.log().and_then(LogStore::known_membership) {
             Some(stored) => stored.membership().nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
@@ -155,54 +162,59 @@ impl Member {
         peers
     }
 
-    /// The members that the configuration names.
+    /// Stores the addresses of the members in the configuration, which [`Member::peers`] falls back on.
     pub fn set_configured(&self, members: BTreeMap<u64, String>) {
-        // Set once, at the start; a second time would say the same.
+        // Called once at startup. A second call would pass the same members, so it is ignored.
         let _ = self.configured.set(members);
     }
 
-    /// The address for calls to `peer`, which the replica set knows at `address`: that in this member's configuration,
-    /// if set. Use this for every connection to a peer.
+    /// The address to dial for `peer`: the route in this member's configuration if there is one, otherwise `address`,
+    /// under which the replica set knows the peer. Use this for every connection to a peer.
     pub fn dialled<'a>(&'a self, peer: u64, address: &'a str) -> &'a str {
         self.routes.get().and_then(|routes| routes.get(&peer)).map_or(address, String::as_str)
     }
 
-    /// The peers that this member reaches elsewhere than at their addresses.
+    /// Stores the configured routes: addresses, by peer id, to dial instead of those in the membership.
     pub fn set_routes(&self, routes: BTreeMap<u64, String>) {
-        // Set once, at the start, before the first peer is called.
+        // Called once at startup, before the first call to a peer.
         let _ = self.routes.set(routes);
     }
 
-    /// Which peers may send and get data.
+    /// The known keys of peers, which decide whether a peer may send and receive data.
     pub fn trust(&self) -> &Arc<PeerTrust> {
         &self.trust
     }
 
-    /// The connection to `peer`, which the replica set knows at `address`, for calls with data other than Raft's.
+    /// Returns the cached connection to `peer`, which the replica set knows at `address`. The connection is separate
+    /// from those that replicate the log. Calls on it may carry data, so with TLS the peer must pass the key check of
+    /// [`PeerTrust`].
     ///
     /// # Errors
-    /// The address is invalid.
+    /// The address is not a valid `host:port`.
     pub fn peer_channel(&self, peer: u64, address: &str) -> Result<Channel, String> {
         self.peer_channels.get(self.trust.dial(peer, Showing::VerifiedKey), peer, self.dialled(peer, address))
     }
 
-    /// How current its data is while it follows a leader.
+    /// Tracks how far this member's data is behind the leader's.
     pub fn freshness(&self) -> &Freshness {
         &self.freshness
     }
 
-    /// The Raft log, from the moment that it is open: before Raft runs, and also in a member that is stopping.
+    /// The Raft log; `None` until it is open. Unlike [`Member::serving`], this is also available before Raft runs and
+    /// while the member is stopping.
     pub fn log(&self) -> Option<&LogStore> {
         self.log.get()
     }
 
-    /// How often the member was started, this start included; 0 before it is known.
+    /// How often the member has been started, including this start; 0 until startup has determined the number.
     pub fn incarnation(&self) -> u64 {
         self.incarnation.load(Ordering::Acquire)
     }
 
-    /// What this member says of itself: incarnation, vote and feature version. `flushed` is filled in by who knows what was declared under
-    /// that vote.
+    /// The progress that this member reports to its peers: its incarnation, stored vote and feature version. Peers
+    /// record it so that they can detect a rollback of this member's data directory.
+    ///
+    /// `flushed` is left empty for the transport to fill in, which knows what was acknowledged under that vote.
     pub fn stamp(&self) -> pb::PeerStamp {
         let vote = self.log().and_then(LogStore::vote);
         pb::PeerStamp {
@@ -213,14 +225,15 @@ impl Member {
         }
     }
 
-    /// Remembers what `peer` says of itself; nothing before the log is open.
+    /// Records the progress that `peer` has reported, for that peer's later rollback checks. Does nothing before the
+    /// log is open.
     pub fn note(&self, peer: u64, stamp: &pb::PeerStamp) {
         if let Some(log) = self.log() {
             log.peer_memory().note(peer, stamp);
         }
     }
 
-    /// What this member remembers of `peer`.
+    /// What this member has recorded about `peer`. This answers the `Recall` call of the peer's rollback check.
     pub fn peer_record(&self, peer: u64) -> PeerRecord {
         match self.log() {
             Some(log) => match log.peer_memory().stamp_of(peer) {
@@ -231,12 +244,12 @@ impl Member {
         }
     }
 
-    /// What a person should read.
+    /// The current warnings for the operator, oldest first.
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.read().clone()
     }
 
-    /// Adds a warning, once.
+    /// Adds a warning for the operator, unless the same text is already listed.
     pub fn warn(&self, warning: impl Into<String>) {
         let warning = warning.into();
         let mut warnings = self.warnings.write();
@@ -245,18 +258,22 @@ impl Member {
         }
     }
 
-    /// Removes a warning that no longer holds.
+    /// Removes the warning with exactly this text, once it no longer applies.
     pub fn withdraw_warning(&self, warning: &str) {
         self.warnings.write().retain(|known| known != warning);
     }
 
-    /// Goes to a state that has no data to answer from; answers whether that, or its reason, is new. Nothing follows Stopping.
+    /// Changes to any state except Serving, for which there is [`Member::serve`]. Returns whether the state or its
+    /// reason has changed.
+    ///
+    /// Stopping is final: later changes to other states are ignored. Entering it drops the member's reference to
+    /// [`Serving`], so that no new call can reach the databases.
     pub fn enter(&self, state: MemberState, reason: impl Into<String>) -> bool {
-        debug_assert!(state != MemberState::Serving, "a member serves with something");
+        debug_assert!(state != MemberState::Serving, "only `serve` enters the state Serving");
         let next = Condition { state, reason: reason.into() };
         let changed = self.replace(next.clone());
         if changed {
-            tracing::info!(state = %next.state, reason = %next.reason, "state");
+            tracing::info!(state = %next.state, reason = %next.reason, "the member changed its state");
         }
         if state == MemberState::Stopping {
             drop(self.serving.write().take());
@@ -264,7 +281,8 @@ impl Member {
         changed
     }
 
-    /// Whether the state is another one now.
+    /// Publishes `next`, unless that would leave the state Stopping. Returns whether the state or its reason has
+    /// changed.
     fn replace(&self, next: Condition) -> bool {
         self.condition.send_if_modified(|condition| {
             let stopping = condition.state == MemberState::Stopping && next.state != MemberState::Stopping;
@@ -276,38 +294,44 @@ impl Member {
         })
     }
 
-    /// The log is open: peers can be answered.
+    /// Stores the opened Raft log. From now on the member can answer the rollback checks of its peers.
+    ///
+    /// # Panics
+    /// If it is called twice.
     pub fn set_log(&self, log: LogStore) {
         if self.log.set(log).is_err() {
             unreachable!("the boot opens the log once");
         }
     }
 
-    /// The incarnation of this start.
+    /// Stores the number of this start, which [`Member::incarnation`] returns.
     pub fn set_incarnation(&self, incarnation: u64) {
         self.incarnation.store(incarnation, Ordering::Release);
     }
 
-    /// Goes to Serving, unless the member is stopping already.
+    /// Changes to the state Serving and makes `serving` available to calls. If the member is already stopping,
+    /// `serving` is dropped instead.
     pub fn serve(&self, serving: Serving) {
         let mut place = self.serving.write();
         let reason = self.concerns.lock().text();
-        // The lock covers both, so that a concurrent shutdown finds what it must remove.
+        // The write lock is held from the change of state until `serving` is stored. Otherwise a concurrent change to
+        // Stopping could find nothing to remove, and the databases would stay reachable.
         if self.replace(Condition { state: MemberState::Serving, reason }) {
             *place = Some(Arc::new(serving));
             let Condition { state, reason } = self.condition();
-            tracing::info!(%state, %reason, "state");
+            tracing::info!(%state, %reason, "the member changed its state");
         }
     }
 
-    /// Sets a concern, or with `None` clears it. It is the reason in the state Serving.
+    /// Sets the text of a concern, or clears the concern if `text` is `None`. In the state Serving, the texts of all
+    /// concerns form the reason of the [`Condition`], and each change is logged. In other states they are only stored.
     pub fn concern(&self, concern: Concern, text: Option<String>) {
         let mut concerns = self.concerns.lock();
         if !concerns.set(concern, text) {
             return;
         }
         let reason = concerns.text();
-        // Under the lock, so that the last change is the one that is shown.
+        // Published while `concerns` is locked, so that an older reason can't overwrite a newer one.
         let shown = self.condition.send_if_modified(|condition| {
             let shown = condition.state == MemberState::Serving && condition.reason != reason;
             if shown {
@@ -319,80 +343,85 @@ impl Member {
             return;
         }
         match reason.as_str() {
-            "" => tracing::info!(state = %MemberState::Serving, "healthy again"),
-            reason => tracing::warn!(state = %MemberState::Serving, reason, "degraded"),
+            "" => tracing::info!(state = %MemberState::Serving, "the member is healthy again"),
+            reason => tracing::warn!(state = %MemberState::Serving, reason, "the member is degraded"),
         }
     }
 
-    /// It is shutting down, but still serves.
+    /// Marks the start of a shutdown. The member still serves, but no longer accepts a transfer of leadership.
     pub fn begin_stopping(&self) {
         self.stopping.store(true, Ordering::Release);
     }
 
-    /// Whether it is shutting down.
+    /// Whether [`Member::begin_stopping`] was called. The state may still be Serving.
     pub fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// Ends the streams between members.
+    /// Ends what a shutdown would otherwise wait for: requests stop waiting for memory, and the streams that watch
+    /// [`Member::draining`] end.
     pub fn drain(&self) {
         self.requests.memory().close();
         self.draining.cancel();
     }
 }
 
-/// Whether the log is that of a replica set that was started.
+/// Whether `log` belongs to an initialized replica set, which means that it has a vote, an entry or a membership.
 pub fn has_cluster(log: &LogStore) -> bool {
     log.vote().is_some() || log.last_log_id().is_some() || log.known_membership().is_some()
 }
 
-/// Who a member is. Fixed for the life of its directory, the address aside.
+/// Identifies a member. The ids never change for a data directory; the address can.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberIdentity {
-    /// The replica set.
+    /// The id of the replica set.
     pub cluster_id: ClusterId,
-    /// The member; its number is never used for another.
+    /// The id of the member, which is never reused for another member of the replica set.
     pub member_id: MemberId,
-    /// `host:port` where clients and peers reach it.
+    /// The `host:port` at which clients and peers reach the member.
     pub address: String,
 }
 
-/// How much a member takes on at once: what is beyond it is refused with RESOURCE_EXHAUSTED, never queued without end.
+/// Limits on the work that a member accepts at once. Requests beyond them are refused (in gRPC with
+/// `RESOURCE_EXHAUSTED`), so that no queue grows without bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Bytes of memory for all requests together.
     pub request_memory: usize,
-    /// Writes that are proposed and not yet answered.
+    /// The maximum number of writes in progress, from their admission until they are answered.
     pub max_concurrent_writes: usize,
-    /// Writes that wait for one of those places; the next one is refused.
+    /// The maximum number of writes that wait for admission. Further writes are refused.
     pub max_queued_writes: usize,
-    /// Reads that run at once.
+    /// The maximum number of reads that run at once.
     pub max_concurrent_reads: usize,
-    /// Reads that wait for one of those places; the next one is refused.
+    /// The maximum number of reads that wait for admission. Further reads are refused.
     pub max_queued_reads: usize,
-    /// Cursors (answers to Find and to commands) that are open at once: beyond it the least recently used gives way.
+    /// The maximum number of open cursors, of `Find` calls and of commands. Beyond it, the least recently used cursor
+    /// is closed.
     pub max_open_cursors: usize,
-    /// Of those, cursors that one session or connection leaves open for getMore.
+    /// The maximum number of cursors that one session or connection can leave open for `getMore`.
     pub max_client_cursors: usize,
-    /// How long such a cursor waits for its next getMore.
+    /// How long an idle cursor waits for its next `getMore` before it is closed.
     pub cursor_timeout: Duration,
-    /// The deadline of a call whose client names none.
+    /// The timeout of a call whose client sets none.
     pub default_deadline: Duration,
-    /// The longest deadline: a later one is shortened to it.
+    /// The longest timeout of a call. A client's longer timeout is shortened to this value.
     pub max_deadline: Duration,
     /// How long a transaction can stay open.
     pub transaction_lifetime: Duration,
-    /// Transactions that are open at once; the next one is refused.
+    /// The maximum number of open transactions. Further transactions are refused.
     pub max_open_transactions: usize,
 }
 
 impl Limits {
-    /// Bytes of memory for the changes of all open transactions: always room for a large one.
+    /// Bytes of memory for the changes of all open transactions: a quarter of `request_memory`, but enough for two
+    /// transactions of the maximum size, and at most 256 MiB.
     pub fn transaction_bytes(&self) -> usize {
         (self.request_memory / 4).clamp(2 * coffer_storage::transaction::MAX_BYTES, 256 << 20)
     }
 
-    /// Bytes of the large messages that are received or processed at once: from one to five of the largest.
+    /// Bytes of memory for the large messages that are being received or processed: a fifth of `request_memory`, but
+    /// between one and five messages of the maximum size.
     pub fn message_bytes(&self) -> usize {
         (self.request_memory / 5).clamp(MAX_CLIENT_MESSAGE_BYTES, 5 * MAX_CLIENT_MESSAGE_BYTES)
     }
@@ -422,18 +451,19 @@ impl Default for Limits {
 pub struct Serving {
     /// The running Raft.
     pub raft: Raft,
-    /// The databases.
+    /// The storage engine, which holds the databases.
     pub engine: Arc<Engine>,
     /// The Raft log.
     pub log: LogStore,
-    /// The keys, with encryption off an empty keyring.
+    /// The member's encryption keys. The keyring is empty if encryption is off.
     pub keyring: Keyring,
-    /// The time in commands.
+    /// The source of log time, by which the retry records of idle sessions expire.
     pub log_clock: LogClock,
-    /// The start of Raft.
+    /// When Raft was started.
     pub since: Instant,
     /// Runs the background work for databases and tenants.
     pub scheduler: Scheduler,
+    /// How long a majority's confirmation of this leader stays valid for client reads. Zero disables the lease.
     pub(crate) read_lease: Duration,
     pub(crate) read_index: ReadIndex,
     pub(crate) proposals: ProposalQueue,
@@ -441,7 +471,8 @@ pub struct Serving {
 }
 
 impl Serving {
-    /// For a Raft that starts now.
+    /// Bundles the services for a Raft that has just been started, and spawns the tasks that queue proposals and
+    /// confirm reads. The read lease is off until [`Serving::with_read_lease`] sets it.
     pub fn new(
         member: Arc<Member>,
         raft: Raft,
@@ -468,26 +499,27 @@ impl Serving {
         }
     }
 
-    /// Lets clients' reads rely for so long on a majority's confirmation of this leader.
+    /// Sets the read lease: for this long after a majority has confirmed this leader, the linearizable reads of clients
+    /// need no new confirmation.
     #[must_use]
     pub fn with_read_lease(self, read_lease: Duration) -> Self {
         Self { read_lease, ..self }
     }
 }
 
-/// What this member remembers of another one.
+/// What this member has recorded about a peer. A starting peer compares it with its own state to detect a rollback.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerRecord {
-    /// Nothing was ever heard of that member.
+    /// The peer has never reported its progress to this member.
     NeverSeen {
         /// Whether this member belongs to an initialized replica set, which must not be initialized again.
         has_cluster: bool,
     },
-    /// The highest that was heard.
+    /// The highest progress that the peer has reported.
     Remembered(pb::PeerStamp),
-    /// The memory is in the log, which isn't open yet: the caller retries.
+    /// The records are stored with the Raft log, which isn't open yet. The caller should retry.
     NotOpen {
-        /// Why it is not open, for a person.
+        /// Why the log is not open, as text for an operator.
         reason: String,
     },
 }

@@ -1,8 +1,8 @@
-//! Passes the writes of many clients to Raft in groups.
+//! Passes the writes of many clients to Raft in groups (group commit).
 //!
-//! Writes that arrive while a group is being committed form the next one. A group costs each member one sync, one message
-//! and one answer, however large it is; writes that trickle in cost that for every few. A lone client never waits:
-//! its last write is committed before it is answered.
+//! Writes that arrive while a group is being committed form the next group. A group costs each member one sync, one
+//! message and one answer, however large it is. Without grouping, every few writes would have that cost. A single
+//! client never waits here, because its previous write is committed before it gets the answer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,24 +13,28 @@ use openraft::raft::ClientWriteResult;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-/// How long a group holds back the next one at most: with distant members or slow disks, several are under way.
+/// The longest time that an uncommitted group holds back the next group. With distant members or slow disks, several
+/// groups are therefore in flight at once.
 const LONGEST_WAIT: Duration = Duration::from_millis(5);
 
-/// A command on its way to Raft.
+/// A proposal that waits to be passed to Raft, with the responder through which Raft reports its result.
 pub(crate) struct Queued {
     proposal: Proposal,
     responder: WriteResponder<ClientWriteResult<TypeConfig>>,
-    /// The term outside of which it is refused.
+    /// Raft refuses the proposal unless this member leads in this term.
     term: u64,
 }
 
 impl Queued {
+    /// Prepares `proposal` for the queue, and returns it with the [`Answer`] that will receive its result. `trace`, if
+    /// given, measures the stages of the write.
     pub(crate) fn new(proposal: Proposal, term: u64, trace: Option<Arc<WriteTrace>>) -> (Self, Answer) {
         let (responder, answer) = WriteAnswer::new(trace.clone());
         (Self { proposal: trace.into_iter().fold(proposal, Proposal::traced), responder, term }, answer)
     }
 
-    /// Holds a receiver of `in_flight` until Raft has answered.
+    /// Counts this proposal as in flight, by holding a receiver of `in_flight` until Raft has answered.
+    /// `in_flight.closed()` therefore completes when all counted proposals are answered.
     pub(crate) fn count_in(&mut self, in_flight: &watch::Sender<()>) {
         self.responder.hold(in_flight.subscribe());
     }
@@ -39,27 +43,31 @@ impl Queued {
 /// The pending result of a command in Raft.
 pub(crate) type Answer = WriteAnswer<ClientWriteResult<TypeConfig>>;
 
-/// Writes that wait for Raft, in order.
+/// The queue of proposals that wait to be passed to Raft, in order. Clones share the queue.
 #[derive(Clone)]
 pub struct ProposalQueue(mpsc::Sender<Queued>);
 
-/// More than the calls that a member admits by default; further ones wait.
+/// The capacity of the queue, which exceeds the number of writes that a member admits by default. When the queue is
+/// full, `push` waits.
 const MOST_QUEUED: usize = 4096;
 
 impl ProposalQueue {
-    /// Starts its task, which ends with the queue or with Raft.
+    /// Creates the queue and spawns its task. The task ends when all clones of the queue are dropped, or when it finds
+    /// that Raft has stopped.
     pub fn start(raft: Raft) -> Self {
         let (sender, receiver) = mpsc::channel(MOST_QUEUED);
         tokio::spawn(pass_on(raft, receiver));
         Self(sender)
     }
 
-    /// Adds a command. If Raft has stopped, its answer says so.
+    /// Appends a proposal. If Raft has stopped, the proposal is dropped, and its [`Answer`] yields `None`.
     pub(crate) async fn push(&self, command: Queued) {
         drop(self.0.send(command).await);
     }
 }
 
+/// The task of the queue: passes all waiting proposals to Raft as one group, and repeats. Returns `None` when the queue
+/// is closed or Raft has stopped.
 async fn pass_on(raft: Raft, mut queue: mpsc::Receiver<Queued>) -> Option<()> {
     let mut group = Vec::new();
     loop {
@@ -68,6 +76,7 @@ async fn pass_on(raft: Raft, mut queue: mpsc::Receiver<Queued>) -> Option<()> {
         for Queued { proposal, responder, term } in group.drain(..) {
             raft.write(proposal).responder(responder).with_leader(term).await.ok()?;
         }
+        // Let the next group accumulate until the last proposal of this group is committed or refused.
         let _ = timeout(LONGEST_WAIT, decided).await;
     }
 }

@@ -1,4 +1,8 @@
-//! Proposes commands and waits for what they give.
+//! Turns the actions of a write into commands, proposes them to the Raft log, and waits for their results.
+//!
+//! One call of a client can need several commands, called its *parts*. With a retry token, the token and the number of
+//! a part identify a stored result. So a retry, which proposes the same parts in the same order, gets the earlier
+//! results instead of writing twice.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -33,37 +37,44 @@ use crate::submission::{Submission, applied, in_time, queue, submit, write_error
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
 
-/// The commands of one call: they share a deadline, a retry token, their timestamp and random seed, and are numbered.
+/// Proposes the commands of one client call. The commands share a deadline, a retry token, a timestamp and a random
+/// seed, and are numbered as the parts of the call.
 pub struct Proposer {
     pub(crate) serving: Arc<Serving>,
     pub(crate) deadline: Deadline,
     token: Option<RetryToken>,
+    /// The number of the next part.
     pub(crate) part: u32,
-    /// The timestamp and the random seed of evaluations.
+    /// The wall-clock time at the start of the call, which evaluation uses for `$$NOW`.
     now_ms: i64,
+    /// The seed of the random values in evaluation, such as `$rand`.
     seed: u64,
-    /// See `Command::cluster_time`.
+    /// The cluster time at the start of the call, for `$$CLUSTER_TIME`.
     cluster_time: u64,
-    /// Its place among the writes.
+    /// The call's slot among the concurrent writes.
     pub(crate) permit: Permit,
-    /// The term outside of which nothing is proposed.
+    /// If set by [`Proposer::within_term`], the only term in which further parts may be proposed.
     term: Option<u64>,
+    /// Set once a part of the call has taken effect.
     pub(crate) begun: PartialEffect,
-    /// That of the statement that runs.
+    /// What the leader remembers between the search windows of the current update or deletion.
     continuation: Continuation,
 }
 
-/// Whether a command of a call has taken effect, so that an error can't say that nothing was done. Clones share it.
+/// Records whether a command of a call has taken effect. After that, no error of the call may claim that nothing was
+/// done, or the client would simply send the write again. Clones share the flag.
 #[derive(Clone, Default)]
 pub struct PartialEffect(Arc<AtomicBool>);
 
 impl PartialEffect {
-    /// `error`, as it is true now.
+    /// Returns `error` unchanged if nothing has taken effect yet, and otherwise converts it with
+    /// [`ServiceError::after_effect`].
     pub fn adjust(&self, error: ServiceError) -> ServiceError {
         if self.is_set() { error.after_effect() } else { error }
     }
 
-    /// As [`PartialEffect::adjust`], for an error of the whole call that says nothing of earlier parts.
+    /// Like [`PartialEffect::adjust`], for an error that ends the whole call from outside, such as a lack of memory.
+    /// Such a refusal doesn't report the earlier parts, so its message gets a prefix if one has taken effect.
     pub fn interrupt(&self, error: ServiceError) -> ServiceError {
         match error {
             ServiceError::Refused(refusal) if self.is_set() => {
@@ -73,7 +84,7 @@ impl PartialEffect {
         }
     }
 
-    /// Whether a command has taken effect.
+    /// Whether a command of the call has taken effect.
     pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -84,7 +95,8 @@ impl PartialEffect {
 }
 
 impl Proposer {
-    /// The commands of a call.
+    /// Creates the proposer for one call, and fixes the timestamp and the random seed of its commands. `permit` is held
+    /// until the proposer is dropped.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
         let now_ms = serving.log.wall_clock().now_ms();
         let seed = rand::random();
@@ -106,15 +118,17 @@ impl Proposer {
         }
     }
 
-    /// The command of the call for `action`.
+    /// Builds the command for `action` with the call's timestamp and seed, without proposing it. Transactions use this
+    /// for the statements that they evaluate privately.
     ///
     /// # Errors
-    /// A member doesn't support it.
+    /// `CommandNotSupported` if the action needs a higher feature version than the one in force.
     pub fn command(&self, action: Action) -> Result<Command, Refusal> {
         let command = agreed_command(action, self.serving.features())?;
         Ok(self.stamped(command))
     }
 
+    /// Adds the call's timestamp, seed and cluster time to `command`, and whether it skips change stream events.
     fn stamped(&self, command: Command) -> Command {
         let cluster_time =
             if Features::of(command.feature).has(Feature::Transactions) { self.cluster_time } else { 0 };
@@ -122,32 +136,36 @@ impl Proposer {
         Command { now_ms: self.now_ms, seed: self.seed, cluster_time, skips_events, ..command }
     }
 
-    /// See [`Permit::release_while`].
+    /// Awaits `wait`, typically for a lock, while other writes can use this call's slot. See [`Permit::release_while`].
     ///
     /// # Errors
-    /// As [`Permit::release_while`].
+    /// `Overloaded` if too many calls are already waiting for locks.
     pub async fn release_while<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
         self.permit.release_while(wait).await
     }
 
-    /// The time at which the call began, milliseconds since 1970.
+    /// The time at which the call began, in milliseconds since 1970.
     pub fn now_ms(&self) -> i64 {
         self.now_ms
     }
 
-    /// Proposes what follows in the present term, which is answered, or not at all.
+    /// Restricts all further parts to the current term, and returns that term. In any other term they fail instead of
+    /// being proposed.
     pub fn within_term(&mut self) -> u64 {
         let term = self.serving.raft.metrics().borrow_watched().current_term;
         self.term = Some(term);
         term
     }
 
-    /// Proposes the next part of the call's write. A command for a missing database doesn't get a number: the same part
-    /// is proposed again for the database that now has the name.
+    /// Proposes `action` as the next part of the call, and returns its result once it is applied.
+    ///
+    /// A command that finds its database missing doesn't use up a part number, because the caller proposes the same
+    /// part again for the database that now has the name.
     ///
     /// # Errors
-    /// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain. The error of a command that was applied
-    /// and failed is in the result.
+    /// `NotLeader` if nothing was done, and `OutcomeUnknown` if that isn't certain. `Refused`, `Overloaded` or
+    /// `DatabaseDropped` if the command was kept out of the log. A command that was applied and failed is not an error
+    /// here: its error is in the result.
     pub async fn next_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
         let result = self.propose_part(action).await;
         let result = result.map_err(|error| self.after_begin(error))?;
@@ -159,12 +177,15 @@ impl Proposer {
         Ok(result)
     }
 
-    /// Proposes the next parts of the call's write, all for one database, in as few entries as possible. Returns the
-    /// results of the first ones: it stops before one that needs entries of its own, meets a barrier or finds its database
-    /// gone, and in an `ordered` batch after one that fails.
+    /// Proposes `actions`, which are all for one database, as the next parts of the call, in as few log entries as
+    /// possible.
+    ///
+    /// Returns the results of a prefix of `actions`, which can be empty; the caller handles the rest. The prefix ends
+    /// before an action that needs entries of its own, is refused by a [barrier](Refusal::is_barrier), or finds its
+    /// database dropped. In an `ordered` batch it also ends after an action that fails.
     ///
     /// # Errors
-    /// As [`Proposer::next_parts`].
+    /// As [`Proposer::next_part`]. A barrier is an error only if it refuses the first action.
     pub async fn share_entries(
         &mut self,
         actions: &[Action],
@@ -179,14 +200,15 @@ impl Proposer {
                 submitted.results(&self.serving, &self.deadline, Some(&mut self.permit)).await
             };
             let results = match shared.await {
-                // The caller must learn what was done. It meets the barrier when it offers the rest again.
+                // An error would hide the results so far. The caller gets the refusal when it proposes the remaining
+                // actions.
                 Err(ServiceError::Refused(refusal)) if refusal.is_barrier() && !all.is_empty() => break,
                 results => results.map_err(|error| self.after_begin(error))?,
             };
             if results.first().is_none_or(database_is_gone) {
                 break;
             }
-            // What is offered is copied, and the next entry will hardly take many more.
+            // Every offered action is cloned, and the next entry is unlikely to hold many more than this entry did.
             offered = 2 * results.len();
             for result in results {
                 warned(&result);
@@ -198,34 +220,39 @@ impl Proposer {
         Ok(all)
     }
 
-    /// Exchanges the number of the next part with `part`. Each database has its own retry records, so a call numbers
-    /// its parts per database: what a retry finds in one can't shift the numbers in another.
+    /// Exchanges the number of the next part with `part`, so that the caller can keep one counter per database. Each
+    /// database has its own retry records. With separate counters, what a retry finds in one database can't shift the
+    /// part numbers in another.
     pub fn swap_part(&mut self, part: &mut u32) {
         std::mem::swap(&mut self.part, part);
     }
 
-    /// Whether a retry of the call is recognised.
+    /// Whether the call has a retry token, by which a retry of it is recognized.
     pub fn can_be_retried(&self) -> bool {
         self.token.is_some()
     }
 
-    /// Stops a write that has taken effect, at least partly, in a database that has since been dropped. Its retry
-    /// records were dropped too, so nothing would prevent a repetition in a new database with the same name.
+    /// Refuses to continue or retry a write that has taken effect, at least partly, in a database that has since been
+    /// dropped. The write's retry records were dropped too, so nothing else would prevent it from running again in a
+    /// new database with the same name. A call without a retry token always passes.
     ///
     /// # Errors
-    /// `DatabaseDropped`.
+    /// `DatabaseDropped` for such a write, `OutcomeUnknown` if the member is stopping, and `Internal` if the session's
+    /// record can't be read.
     pub fn refuse_dropped(&self) -> Result<(), ServiceError> {
         let Some(token) = &self.token else { return Ok(()) };
         match self.serving.engine.sessions().went_with_its_database(token.session(), token.sequence()) {
             Ok(false) => Ok(()),
             Ok(true) => Err(ServiceError::DatabaseDropped),
-            // The member stops.
+            // The admin database is missing only when the member is closing its databases.
             Err(StorageError::DatabaseNotFound(_)) => Err(interrupted(LeaderHint::default())),
             Err(error) => Err(ServiceError::from_storage("look up a session", &error)),
         }
     }
 
+    /// Submits `action` as a request of its own and waits for its result, without advancing the part number.
     async fn propose_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
+        // An action without a search window begins a new statement, which must not use the previous one's state.
         if window_of(Some(&action)).is_none() {
             self.continuation = Continuation::new(self.serving.engine.databases().memory());
         }
@@ -233,7 +260,13 @@ impl Proposer {
         submitted.result(&self.serving, &self.deadline, Some(&mut self.permit)).await
     }
 
-    /// Submits the next parts as one request.
+    /// Builds the commands for `actions` and submits them as one request, without waiting for the results. They are
+    /// numbered from `self.part`, which the caller advances. A `chained` command takes effect only if the previous part
+    /// has succeeded.
+    ///
+    /// # Errors
+    /// The deadline has passed, the request lacks memory, a command is unsupported or too large, the write's database
+    /// was dropped, this member doesn't lead in the required term, or the database's queue is full.
     pub(crate) async fn submit(
         &self,
         actions: Vec<Action>,
@@ -244,7 +277,8 @@ impl Proposer {
         if deadline.is_over() {
             return Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
         }
-        // A statement may have failed only for lack of memory. A retry would give it a number, and shift the later ones.
+        // An earlier statement may have failed only for lack of memory, without using a part number. In a retry it
+        // could get a number and shift all later ones, so no further part may be proposed.
         if let Some(shortage) = coffer_memory::shortage() {
             return Err(refusal(shortage, deadline));
         }
@@ -252,7 +286,7 @@ impl Proposer {
         let mut commands = Vec::with_capacity(actions.len());
         for action in actions {
             let command = Command { chained, ..self.stamped(agreed_command(action, feature)?) };
-            // No member could send it to another, and nothing behind it would ever be committed.
+            // A larger entry could not be sent to the followers, so no later entry would ever be committed.
             if command.encoded_len() > MAX_COMMAND_BYTES {
                 let message = "the request exceeds the size limit of a log entry";
                 return Err(DocumentError::bson_object_too_large(message).into());
@@ -263,7 +297,8 @@ impl Proposer {
             None => term_that_has_begun(&serving.raft, deadline).await?,
             Some(token) => {
                 let stamp = serving.log_clock.stamp(&serving.raft, &serving.engine, deadline).await?;
-                // After the stamp: this member has applied the drop of whatever had the name before the database that the command is for.
+                // Checked after `stamp`, which waits until the entries of earlier terms are applied. By then this
+                // member has applied the drop of any database that had the name before the command's database.
                 self.refuse_dropped()?;
                 for (part, command) in (self.part..).zip(&mut commands) {
                     (command.time_ms, command.retry) = (stamp.time_ms, Some(token.part(part)));
@@ -285,11 +320,13 @@ impl Proposer {
             .await
     }
 
-    /// Proposes an idempotent command, such as creating something that may exist, only in `term`. `turn` is held until
-    /// the outcome is known, even if this call times out earlier.
+    /// Proposes a command on the admin database that is safe to retry, such as the creation of a database that may
+    /// exist. It is proposed only in `term`, and uses neither the retry token nor a part number.
+    ///
+    /// `turn`, typically a lock guard, is held until Raft has answered, even if this call times out earlier.
     ///
     /// # Errors
-    /// As [`Proposer::next_part`], and the error of a command that was applied and failed.
+    /// As [`Proposer::next_part`], except that a command that was applied and failed is an error too.
     pub async fn propose_idempotent<T: Send + 'static>(
         &mut self,
         action: Action,
@@ -298,6 +335,7 @@ impl Proposer {
     ) -> Result<CommandResult, ServiceError> {
         let command = agreed_command(action, self.serving.features())?;
         let answer = queue(&self.serving, &command, term, Some(self.serving.log.trace_write())).await;
+        // A separate task, so that a timeout or cancellation of this call doesn't release `turn` early.
         let answered = tokio::spawn(async move {
             let answer = applied(answer).await;
             drop(turn);
@@ -308,29 +346,37 @@ impl Proposer {
         check(result.map_err(|error| self.after_begin(error))?)
     }
 
-    /// "Nothing was done" is no longer true after the first part.
+    /// Converts an error that claims that nothing was done, if a part of this call has already taken effect. See
+    /// [`PartialEffect::adjust`].
     pub fn after_begin(&self, error: ServiceError) -> ServiceError {
         self.begun.adjust(error)
     }
 
-    /// The same, for errors that don't come from proposing.
+    /// Returns a handle to the flag that records whether a part has taken effect, so that code without access to the
+    /// proposer can adjust its errors.
     pub fn begun(&self) -> PartialEffect {
         self.begun.clone()
     }
 }
 
-/// A command that no retry is recognised of, and which therefore needs no log time.
+/// Builds a plain command for `action`, with the lowest feature version that supports it. The command has no retry id,
+/// and therefore needs no log time.
 fn command(action: Action) -> Command {
     let feature = required_feature(&action);
     Command { format: FORMAT, feature, now_ms: now_ms(), action: Some(action), ..Command::default() }
 }
 
-/// Whether the replica set is set to record no events. A member that can't tell is about to stop.
+/// Whether the retention setting turns off the recording of change stream events. Returns `false` if the setting can't
+/// be read, in which case the member is about to stop.
 pub(crate) fn skips_events(serving: &Serving) -> bool {
     serving.engine.system().retention().is_ok_and(|retention| !retention.records())
 }
 
-/// A command by the newest rules that all members know.
+/// Builds a command for `action` that is evaluated by the rules of the feature version `in_force`, the newest that all
+/// members support.
+///
+/// # Errors
+/// `CommandNotSupported` if the action needs a higher version.
 fn agreed_command(action: Action, in_force: Features) -> Result<Command, Refusal> {
     if !in_force.has(Feature::WiderLimits) && needs_wider_limits(&action) {
         require_version(in_force, Feature::WiderLimits.since())?;
@@ -340,7 +386,8 @@ fn agreed_command(action: Action, in_force: Features) -> Result<Command, Refusal
     Ok(Command { feature: in_force.version(), ..command })
 }
 
-/// Proposes a command of the leader's background work. Each window of a search is a command of its own.
+/// Proposes a command of the leader's background work, such as a step of an index build, and waits at most `limit` for
+/// its result. An update or deletion examines only one search window, and the caller proposes the next one.
 ///
 /// # Errors
 /// As [`Proposer::next_part`].
@@ -359,10 +406,11 @@ pub async fn propose_system(
     submitted.result(serving, &deadline, None).await
 }
 
-/// Proposes a record of the replica set.
+/// Proposes a change of a system record directly to Raft, bypassing the proposal queue, and waits at most `limit` until
+/// it is applied. A revision conflict is reported in the result.
 ///
 /// # Errors
-/// As [`Proposer::next_part`].
+/// `NotLeader` if nothing was done, and `OutcomeUnknown` if that isn't certain.
 pub(crate) fn propose_record(
     raft: &Raft,
     record: PutSystemRecord,
@@ -381,16 +429,17 @@ pub(crate) fn propose_record(
     })
 }
 
-/// Whether a command found no database of its id.
+/// Whether a command failed because no database has its id. A missing collection has the same error code, but its
+/// result contains the database's id.
 pub fn database_is_gone(result: &CommandResult) -> bool {
     result.database_id == 0
         && result.error.as_ref().is_some_and(|error| error.code == ErrorCode::NamespaceNotFound)
 }
 
-/// The error of a command that was applied and failed, as an error.
+/// Turns the result of a command that was applied and failed into an `Err`, and passes other results through.
 ///
 /// # Errors
-/// The command failed.
+/// `StaleRetryToken` if the session has already made a later write, and `Refused` for any other failure.
 pub fn check(mut result: CommandResult) -> Result<CommandResult, ServiceError> {
     match result.error.take() {
         None => Ok(result),
@@ -399,10 +448,11 @@ pub fn check(mut result: CommandResult) -> Result<CommandResult, ServiceError> {
     }
 }
 
-/// Runs a write to its end even if its client disconnects, because nothing else would complete a partial one.
+/// Runs `write` in a task of its own, so that it finishes even if its client disconnects. Nothing else would complete a
+/// write of which only some parts were proposed.
 ///
 /// # Errors
-/// Those of the write.
+/// The error of `write`, or `OutcomeUnknown` if its task panics or is cancelled.
 pub async fn detached<T: Send + 'static>(
     write: impl Future<Output = Result<T, ServiceError>> + Send + 'static,
 ) -> Result<T, ServiceError> {
@@ -415,7 +465,7 @@ pub async fn detached<T: Send + 'static>(
     }
 }
 
-/// A checked retry token.
+/// A validated retry token: a session id and the number of a write in that session. A retry sends the same token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryToken {
     session: [u8; 16],
@@ -423,7 +473,7 @@ pub struct RetryToken {
 }
 
 impl RetryToken {
-    /// Checks the token of a request.
+    /// Validates the token of a gRPC request. Returns `None` if the request has no token.
     ///
     /// # Errors
     /// The session id does not have 16 bytes.
@@ -440,22 +490,22 @@ impl RetryToken {
         Ok(Some(Self { session, sequence }))
     }
 
-    /// The token of a session's write.
+    /// Creates the token for write number `sequence` of `session`.
     pub fn new(session: [u8; 16], sequence: u64) -> Self {
         Self { session, sequence }
     }
 
-    /// The session.
+    /// The id of the session.
     pub fn session(&self) -> &[u8; 16] {
         &self.session
     }
 
-    /// The write within the session.
+    /// The number of the write within its session.
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// The id of one entry of the write.
+    /// The id under which the result of part number `part` of this write is stored.
     pub fn part(&self, part: u32) -> RetryId {
         RetryId { session_id: self.session.to_vec().into(), sequence: self.sequence, part }
     }

@@ -1,41 +1,41 @@
-//! Durations as people write them.
+//! Durations in a readable notation, such as `15s`, for configuration options.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The maximum: no option needs more, and times this far in the future can always be represented.
+/// The longest duration that is parsed. No option needs more, and adding this to the current time can't overflow.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
-/// A duration, written like `200ms`, `15s` or `1h 30m`; one that was read is at most 24 h.
+/// A duration that is written like `200ms`, `15s` or `1h 30m`. Parsing rejects more than 24 hours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Span(pub Duration);
 
-/// The text is no duration that can be used.
+/// Why a text was not accepted as a [`Span`]. Each variant holds the first 64 characters of the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpanError {
-    /// It is none.
+    /// The text is not a duration.
     #[error("invalid duration `{0}`: use a number with a unit, such as 200ms, 15s or 1h 30m")]
     Shape(String),
-    /// It is too long.
+    /// The duration exceeds 24 hours.
     #[error("`{0}` is too long: the maximum is 24h")]
     TooLong(String),
 }
 
 impl Span {
-    /// `n` milliseconds.
+    /// A span of `n` milliseconds.
     pub const fn millis(n: u64) -> Self {
         Self(Duration::from_millis(n))
     }
 
-    /// `n` seconds.
+    /// A span of `n` seconds.
     pub const fn secs(n: u64) -> Self {
         Self(Duration::from_secs(n))
     }
 
-    /// Whole milliseconds.
+    /// The length in whole milliseconds, saturating at `u64::MAX`.
     pub fn as_millis(self) -> u64 {
         u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX)
     }
@@ -46,7 +46,7 @@ impl fmt::Display for Span {
         let millis = self.as_millis();
         if !millis.is_multiple_of(1000) && millis < 60_000 && self.0.subsec_nanos().is_multiple_of(1_000_000)
         {
-            // 1500ms is read at a glance, 1s 500ms is not.
+            // `1500ms` is easier to read than `1s 500ms`, which humantime would print.
             return write!(f, "{millis}ms");
         }
         humantime::format_duration(self.0).fmt(f)

@@ -1,4 +1,8 @@
-//! The way of a command from its caller to the log, and of its result back.
+//! Routes a command to the Raft log, and its result back to the caller.
+//!
+//! A command that changes only the admin database goes straight to the proposal queue. Any other command goes to the
+//! sequencer of its database. The sequencer may hand it back to wait for a lock or to continue a long search, after
+//! which it is submitted again.
 
 use std::sync::Arc;
 
@@ -16,16 +20,20 @@ use crate::proposal_queue::{Answer, Queued};
 use crate::sequencers::{Sequenced, Ticket, Work};
 use crate::time::Deadline;
 
-/// Commands on their way, behind those that were submitted before for their database.
+/// A submitted request whose results can be awaited. It is ordered behind the requests that were submitted earlier for
+/// the same database.
 pub(crate) enum Submission {
+    /// The command needs no sequencer, and is in the proposal queue.
     Queued(Answer),
+    /// The request was sent to the sequencer of its database. `is_measured` is kept for submitting it again.
     Sequenced { ticket: Ticket, is_measured: bool },
 }
 
-/// Submits a request. Its latency `is_measured` if it is a client's.
+/// Sends `request` to the sequencer of its database, or to the proposal queue if it changes only the admin database.
+/// `is_measured` includes it in the metrics of write latency, which cover only the writes of clients.
 ///
 /// # Errors
-/// Too many are waiting.
+/// `Overloaded` if the queue of the database's sequencer is full.
 pub(crate) async fn submit(
     serving: &Serving,
     request: Request,
@@ -43,7 +51,8 @@ pub(crate) async fn submit(
     })
 }
 
-/// Submits a request again after it has waited. Its retry record must last as long as that of any other write.
+/// Submits a request again after it has waited for a lock or run a search. A retryable request gets the current log
+/// time, because its retry record would otherwise expire earlier than the records of other writes.
 async fn resubmit(
     serving: &Serving,
     mut request: Request,
@@ -51,14 +60,15 @@ async fn resubmit(
     is_measured: bool,
 ) -> Result<Submission, ServiceError> {
     if request.commands[0].retry.is_some() {
-        // In another term, its sequencer refuses it.
+        // The stamp's term needs no check: if the term has changed, the sequencer refuses the request.
         let stamp = serving.log_clock.stamp(&serving.raft, &serving.engine, deadline).await?;
         request.commands.iter_mut().for_each(|command| command.time_ms = stamp.time_ms);
     }
     submit(serving, request, deadline, is_measured).await
 }
 
-/// Passes a command on the admin database to Raft, only in `term`.
+/// Adds a command on the admin database to the proposal queue, and returns its pending result. Raft refuses the command
+/// unless this member leads in `term`.
 pub(crate) async fn queue(
     serving: &Serving,
     command: &Command,
@@ -71,11 +81,15 @@ pub(crate) async fn queue(
 }
 
 impl Submission {
-    /// Waits until the entry is applied on this member, and returns the results of the commands in it. Only shared
-    /// commands can have none. While they wait for a transaction, others can use the `permit` of their call.
+    /// Waits until the request's entry is applied on this member, and returns the results of the commands in it. The
+    /// list is empty only for `Grouping::Shared`, if the first command must be sent alone.
+    ///
+    /// If the sequencer hands the request back, this waits for the lock or runs the search, and submits the request
+    /// again. While it waits for a transaction's lock, other writes can use the slot of `permit`.
     ///
     /// # Errors
-    /// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain.
+    /// `NotLeader` if nothing was done, and `OutcomeUnknown` if that isn't certain. `Deadline` if a lock was not
+    /// released in time, `Overloaded` if a queue is full, or the sequencer's refusal.
     pub(crate) async fn results(
         mut self,
         serving: &Serving,
@@ -115,7 +129,7 @@ impl Submission {
         }
     }
 
-    /// As [`Submission::results`], for a single command.
+    /// Like [`Submission::results`], for a request with a single command.
     pub(crate) async fn result(
         self,
         serving: &Serving,
@@ -126,17 +140,21 @@ impl Submission {
     }
 }
 
-/// Waits until the task of a database has answered.
+/// Waits for the answer of a database's sequencer task.
+///
+/// # Errors
+/// The task's refusal, or `OutcomeUnknown` if the task has dropped the job without an answer.
 pub(crate) async fn sequenced(ticket: Ticket) -> Result<Sequenced, ServiceError> {
     ticket.await.unwrap_or_else(|_| Err(interrupted(LeaderHint::default())))
 }
 
-/// Waits until an entry is applied on this member.
+/// Waits until a proposed entry is applied on this member, and returns its result.
 ///
 /// # Errors
-/// As [`Submission::results`].
+/// `NotLeader` if nothing was done, and `OutcomeUnknown` if Raft has stopped or has discarded the entry.
 pub(crate) async fn applied(answer: Answer) -> Result<CommandResult, ServiceError> {
     match answer.wait().await {
+        // Raft refused an earlier proposal that this one depended on, so the log stored a blank entry instead.
         Some(Ok(response)) if response.data.is_blank() => Err(ServiceError::NotLeader(LeaderHint::default())),
         Some(Ok(response)) => Ok(response.data.0),
         Some(Err(error)) => Err(write_error(error)),
@@ -144,7 +162,7 @@ pub(crate) async fn applied(answer: Answer) -> Result<CommandResult, ServiceErro
     }
 }
 
-/// Waits for a part of a write until the deadline, after which its outcome is unknown.
+/// Awaits `write` until the deadline. A timeout gives `OutcomeUnknown`, because the write may still take effect.
 pub(crate) async fn in_time<T>(
     deadline: &Deadline,
     write: impl Future<Output = Result<T, ServiceError>>,
@@ -152,8 +170,8 @@ pub(crate) async fn in_time<T>(
     timeout_at(deadline.at(), write).await.unwrap_or(Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)))
 }
 
-/// What an error of a proposal says of its outcome: only a member that doesn't lead can reject a command before it is in
-/// its log.
+/// Converts openraft's error for a proposal. `ForwardToLeader` means that the command never entered the log, so nothing
+/// was done. An entry that this member discarded may still be committed by another leader, so its outcome is unknown.
 pub(crate) fn write_error(error: ClientWriteError<TypeConfig>) -> ServiceError {
     match error {
         ClientWriteError::ForwardToLeader(forward) => ServiceError::NotLeader(forward.into()),

@@ -1,4 +1,5 @@
-//! Writes the replica set's own records through Raft.
+//! Writes system records through Raft. These are the replica set's own records in the admin database, such as settings
+//! and users. Each has a revision, so a write can be a compare-and-swap.
 
 use std::time::Duration;
 
@@ -9,33 +10,33 @@ use crate::error::{LeaderHint, ServiceError, Uncertainty};
 use crate::propose::propose_record;
 use crate::refusal::Refusal;
 
-/// The required revision of a record that is replaced.
+/// The condition under which a system record is written or removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// Any revision.
+    /// No condition: the record may have any revision, or not exist.
     Anything,
-    /// There is none yet.
+    /// The record must not exist.
     Absent,
-    /// It is of this revision.
+    /// The record must have this revision.
     Revision(u64),
 }
 
-/// Why a record was not written.
+/// Why the write or removal of a system record did not succeed.
 #[derive(Debug, thiserror::Error)]
 pub enum PutError {
-    /// Another member leads. Nothing was done.
+    /// This member is not the leader. Nothing was done.
     #[error("this member is not the leader")]
     NotLeader(LeaderHint),
-    /// Changed concurrently: read it again.
-    #[error("it was changed concurrently")]
+    /// The record doesn't have the expected revision. Nothing was done; read the record again.
+    #[error("the record was changed concurrently")]
     Conflict {
-        /// The revision that it has; 0: it is not there.
+        /// The record's current revision, or 0 if it doesn't exist.
         present: u64,
     },
-    /// It may or may not be written: read it again.
+    /// The write timed out or was interrupted, and may or may not take effect. Read the record again to find out.
     #[error("{0}")]
     Unknown(String),
-    /// It can't be encoded.
+    /// The change was rejected for another reason than its revision. Nothing was done.
     #[error("{0}")]
     Refused(String),
 }
@@ -50,10 +51,11 @@ impl From<PutError> for ServiceError {
     }
 }
 
-/// Writes a record of `kind` (a `SystemKind` of storage); returns its new revision.
+/// Writes the record `id` of `kind` (the number of a `SystemKind`) if `expect` holds, and returns its new revision.
+/// Waits at most `limit` until the write is applied.
 ///
 /// # Errors
-/// It was not written, or the outcome is unknown.
+/// See [`PutError`]. Only after `Unknown` can the record have been written.
 pub async fn put(
     raft: &Raft,
     kind: u32,
@@ -62,14 +64,15 @@ pub async fn put(
     value: Vec<u8>,
     limit: Duration,
 ) -> Result<u64, PutError> {
-    let record = PutSystemRecord { kind, id: id.to_owned(), value: value.into(), ..under(expect) };
+    let record = PutSystemRecord { kind, id: id.to_owned(), value: value.into(), ..with_condition(expect) };
     send(raft, record, limit).await
 }
 
-/// Removes a record of `kind`, if it exists.
+/// Removes the record `id` of `kind`, if it exists and `expect` holds. Waits at most `limit` until the removal is
+/// applied.
 ///
 /// # Errors
-/// It was not removed, or the outcome is unknown.
+/// See [`PutError`]. Only after `Unknown` can the record have been removed.
 pub async fn remove(
     raft: &Raft,
     kind: u32,
@@ -77,11 +80,13 @@ pub async fn remove(
     expect: Expect,
     limit: Duration,
 ) -> Result<u64, PutError> {
-    let record = PutSystemRecord { kind, id: id.to_owned(), remove: true, ..under(expect) };
+    let record = PutSystemRecord { kind, id: id.to_owned(), remove: true, ..with_condition(expect) };
     send(raft, record, limit).await
 }
 
-fn under(expect: Expect) -> PutSystemRecord {
+/// Returns an otherwise empty `PutSystemRecord` with the condition `expect`. An expected revision of 0 means that the
+/// record must not exist.
+fn with_condition(expect: Expect) -> PutSystemRecord {
     PutSystemRecord {
         expected_revision: if let Expect::Revision(revision) = expect { revision } else { 0 },
         unconditional: expect == Expect::Anything,
@@ -89,10 +94,10 @@ fn under(expect: Expect) -> PutSystemRecord {
     }
 }
 
-/// Executes a write; returns the new revision.
+/// Proposes a prepared write or removal, waits at most `limit` until it is applied, and returns the new revision.
 ///
 /// # Errors
-/// It was not executed, or the outcome is unknown.
+/// See [`PutError`]. Only after `Unknown` can the change have taken effect.
 pub async fn send(raft: &Raft, record: PutSystemRecord, limit: Duration) -> Result<u64, PutError> {
     let result = propose_record(raft, record, limit).await;
     let result = result.map_err(|error| match error {

@@ -1,4 +1,5 @@
-//! Tells the operator of documents that were written although their collection's validator does not accept them, because it only warns.
+//! Reports documents that failed validation but were written anyway, because their collection has the
+//! `validationAction` `warn`. They are counted in a metric, and logged at most once a minute per database.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,26 +9,30 @@ use coffer_proto::internal::v1::CommandResult;
 use metrics::counter;
 use parking_lot::Mutex;
 
-/// Documents that were written although their validator warns of them.
+/// The metric that counts documents that were written although they failed validation.
 pub const VALIDATION_WARNINGS: &str = "coffer_validation_warnings_total";
 
-/// A line of the log for a database in this time at most: a validator can warn of every write.
+/// The minimum time between two log lines for one database. Without it, every write could log a line.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Beyond so many databases, those without a recent line are forgotten.
+/// When this many databases are tracked, those without a recent log line are removed, so that dropped databases don't
+/// accumulate.
 const MAX_DATABASES: usize = 1024;
 
-/// Numbers not logged yet, by database id.
+/// The counts that have not been logged yet, by database id.
 static UNREPORTED: Mutex<BTreeMap<u64, Unreported>> = Mutex::new(BTreeMap::new());
 
-/// Of one database.
+/// The state of the rate limit for one database.
 #[derive(Debug)]
 struct Unreported {
+    /// The number of invalid documents since the last log line.
     documents: u64,
+    /// When the last line was logged.
     reported: Instant,
 }
 
-/// Adds documents; returns the number to log now.
+/// Adds `documents` to the count of `database`. If a log line is due, returns the count to log and resets it. Returns
+/// `None` if a line was logged within the last `INTERVAL`.
 fn add(
     unreported: &mut BTreeMap<u64, Unreported>,
     database: u64,
@@ -50,9 +55,9 @@ fn add(
     Some(documents)
 }
 
-/// Notes what a validator warned of in the result of a command.
+/// Counts the documents that a command wrote although they failed validation, and logs a warning if one is due.
 pub fn warned(result: &CommandResult) {
-    // A retry reports the earlier write again.
+    // The result of a retry repeats the count of the first attempt, which must not be counted twice.
     if result.warned == 0 || result.replayed {
         return;
     }

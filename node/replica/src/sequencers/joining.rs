@@ -1,6 +1,8 @@
-//! Small inserts that wait together share an entry, which costs members more than such an insert itself.
+//! Combines small inserts of different calls, which wait for the same sequencer, into one log entry. An entry costs the
+//! members more than such an insert itself.
 //!
-//! Each keeps its retry token and its result. Other writes don't join: a restore must be able to stop just before one.
+//! Each call keeps its own retry token and result. Other writes are not combined, because a point-in-time restore must
+//! be able to stop just before any of them.
 
 use std::collections::VecDeque;
 
@@ -12,18 +14,21 @@ use super::{Caller, Job, Sequenced, Work};
 use crate::proposal_queue::Answer;
 use crate::submission::applied;
 
-/// The calls of an entry, and the documents of each.
+/// The maximum number of calls that share one entry.
 const MAX_CALLS: usize = 64;
+/// The maximum number of documents in an insert that shares an entry with other calls.
 const MAX_DOCUMENTS: usize = 8;
 
-/// The command of a request that may share its entry.
+/// Returns the command of `request` if it may share an entry with other calls: a single small insert that the leader
+/// evaluates, and that has not waited for a lock.
 pub(super) fn joinable(request: &Request) -> Option<&Command> {
     let is_small = |command: &&Command| matches!(&command.action, Some(Action::Insert(insert)) if insert.documents.len() <= MAX_DOCUMENTS);
     let may_join = request.grouping == Grouping::Alone && request.turn.is_none() && request.is_evaluated();
     request.commands.first().filter(|_| may_join).filter(is_small)
 }
 
-/// As [`Sequencer::sequence`]. The callers of the `waiting` jobs that are in the proposal too move to `joined`.
+/// Evaluates `request` with [`Sequencer::sequence`], if possible in one entry with the small inserts at the front of
+/// `waiting`. Jobs that became part of the proposal are removed from `waiting`, and their callers added to `joined`.
 pub(super) fn sequence(
     sequencer: &mut Sequencer,
     engine: &Engine,
@@ -32,11 +37,13 @@ pub(super) fn sequence(
     joined: &mut Vec<Caller>,
 ) -> Result<Step, StorageError> {
     let shared =
-        with_followers(request, waiting).map(|shared| sequencer.sequence(engine.transactions(), &shared));
+        combined_request(request, waiting).map(|shared| sequencer.sequence(engine.transactions(), &shared));
     match shared.transpose()? {
+        // No other insert can join, or `request` needs an entry of its own.
         None | Some(Step::Unshared) => sequencer.sequence(engine.transactions(), request),
         Some(step) => {
             if let Step::Propose(_, results) = &step {
+                // The entry may hold fewer commands than were offered. Its first result belongs to `request`.
                 joined.extend(waiting.drain(..results.len() - 1).map(|job| job.caller));
             }
             Ok(step)
@@ -44,7 +51,8 @@ pub(super) fn sequence(
     }
 }
 
-/// Gives each caller its result when their entry is applied.
+/// Waits until a shared entry is applied, and sends each caller its own result, or the entry's error. `callers` and
+/// `results` are in the same order.
 pub(super) async fn answer(
     entry: Answer,
     callers: impl Iterator<Item = Caller>,
@@ -58,16 +66,18 @@ pub(super) async fn answer(
     }
 }
 
-fn with_followers(request: &Request, waiting: &VecDeque<Job>) -> Option<Request> {
+/// Builds one request from `request` and the consecutive joinable inserts at the front of `waiting` that have the same
+/// term, feature version and event setting. Returns `None` if `request` is not joinable, or no insert can join it.
+fn combined_request(request: &Request, waiting: &VecDeque<Job>) -> Option<Request> {
     let first = joinable(request)?;
     let is_alike = |next: &&Command| (next.feature, next.skips_events) == (first.feature, first.skips_events);
-    let followers = waiting.iter().map_while(|job| match &job.work {
+    let joiners = waiting.iter().map_while(|job| match &job.work {
         Work::Write(next, _) if next.term == request.term && !job.caller.is_closed() => {
             joinable(next).filter(is_alike)
         }
         _ => None,
     });
-    followers.clone().next()?;
-    let commands = [first].into_iter().chain(followers).take(MAX_CALLS).cloned().collect();
+    joiners.clone().next()?;
+    let commands = [first].into_iter().chain(joiners).take(MAX_CALLS).cloned().collect();
     Some(Request::new(request.term, commands, Grouping::Shared { ordered: false }))
 }

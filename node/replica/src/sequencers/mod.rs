@@ -1,10 +1,10 @@
-//! Runs the [`Sequencer`] of each database that has writes under way, as a task of its own.
+//! Runs the [`Sequencer`] of each database that has writes in progress, in a task of its own.
 //!
 //! A task takes the requests that have arrived, evaluates them in one blocking step, and passes their proposals to Raft
-//! in order. It ends when all of them are answered, so that idle databases cost nothing and can be closed.
+//! in order. The task ends when all of them are answered, so that idle databases cost nothing and can be closed.
 //!
-//! The commit of a transaction runs in the task of its last database. The others lend it their sequencers, in the order
-//! of their ids, so that commits can't wait for each other in a circle.
+//! The commit of a transaction needs the sequencers of all its databases. It runs in the task of the database with the
+//! highest id, and borrows the other sequencers in ascending order of ids, so that commits can't deadlock.
 
 mod joining;
 mod switch;
@@ -33,62 +33,73 @@ use crate::leadership::{leads, majority_silence, refuse_unless_leader};
 use crate::proposal_queue::{Answer, ProposalQueue, Queued};
 use crate::time::Deadline;
 
-/// Pauses that a leader has imposed on the writers of one database, so that its flushes and compactions keep up.
+/// The metric that counts how often a leader has paused the writes of one database, so that the database's flushes and
+/// compactions keep up.
 pub const WRITE_PAUSES: &str = "coffer_write_pauses_total";
 
-/// More than the writes that a member admits by default, with all their pipelined parts.
+/// The capacity of one database's queue. It exceeds the number of writes that a member admits by default, with all
+/// their pipelined parts.
 const MOST_QUEUED: usize = 1 << 16;
 
-/// How long the first proposal of a step waits for the evaluation of others.
+/// After this time a step evaluates no further job, because the step's proposals reach Raft only when it ends.
 const LONGEST_STEP: Duration = Duration::from_millis(1);
 
-/// How long a search runs before others get their turn, and its deadline is checked.
+/// How long a search runs before it yields its thread to other searches and checks its deadline.
 const SEARCH_SLICE: Duration = Duration::from_millis(20);
 
-/// Databases that can be evaluated at once even on few processors, so that some slow ones don't hold up the rest.
+/// The minimum number of threads for evaluations, and also for searches. Even on few processors, some slow databases
+/// must not hold up the rest.
 const MIN_THREADS: usize = 4;
 
-/// The same for the light statements of transactions.
+/// The minimum number of threads for the statements of transactions that arrive as light requests.
 const MIN_STATEMENT_THREADS: usize = 16;
 
-/// How often writes behind a barrier check that this member can still commit it.
+/// How often a task whose writes wait behind a barrier checks that this member can still commit the barrier.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 
-/// What became of a request.
+/// The answer of a database's task to a job.
 pub(crate) enum Sequenced {
-    /// Raft has its entry. See [`Step::Propose`].
+    /// The entry is in the proposal queue. The results come from the leader's evaluation, and are valid only once the
+    /// [`Answer`] reports that the entry is applied. See [`Step::Propose`].
     Proposed(Answer, Vec<CommandResult>),
-    /// Its results, from an entry that it has shared with other calls.
+    /// The request shared an entry with other calls, and that entry is applied. These are the final results.
     Applied(Vec<CommandResult>),
-    /// See [`Step::Search`].
+    /// The command found no match in its window. The caller continues the search outside the sequencer, and submits the
+    /// resulting request. See [`Step::Search`].
     Search(Box<Search>),
-    /// See [`Step::Unshared`].
+    /// Nothing was proposed, because the first of the shared commands must be sent alone. See [`Step::Unshared`].
     Unshared,
-    /// See [`Step::Locked`].
+    /// The write needs a lock that is held. The caller waits for the lock, and submits the request again. See
+    /// [`Step::Locked`].
     Locked(Request, Locked),
-    /// The answer to [`Work::Lend`].
+    /// The task's sequencer, in answer to [`Work::Lend`].
     Lent(Box<Loan>),
 }
 
-/// What a task is asked for.
+/// What a job asks a database's task to do.
 pub(crate) enum Work {
-    /// Its evaluation ends at the deadline.
+    /// Evaluate and propose a write. A long evaluation is interrupted at the deadline.
     Write(Request, Deadline),
-    /// Its sequencer, for a commit in this term.
+    /// Lend the sequencer to the commit of a transaction, or the switch of a tenant's restore, in this term.
     Lend(u64),
-    /// With the sequencers of all other databases of the transaction.
+    /// Commit a transaction. The loans are the sequencers of all its other databases.
     Commit(Arc<Commit>, Vec<Loan>),
 }
 
-/// The sequencer of a task that waits. Dropping it gives it back.
+/// A sequencer borrowed from a database's task. The task processes no jobs until the loan is dropped, which returns the
+/// sequencer.
 pub(crate) struct Loan {
     sequencer: Sequencer,
     database: DatabaseId,
+    /// The lending task's count of unanswered proposals. The borrower must count its proposal here too, or the task
+    /// could end and forget the pending effects.
     in_flight: watch::Sender<()>,
+    /// Returns the sequencer to its task. `None` only once the loan is being dropped.
     lender: Option<oneshot::Sender<Sequencer>>,
 }
 
 impl Work {
+    /// The only term in which the work may be proposed.
     fn term(&self) -> u64 {
         match self {
             Self::Write(request, _) => request.term,
@@ -105,30 +116,37 @@ impl Drop for Loan {
     }
 }
 
-/// Receives what became of a request. If it is dropped in time, the request is not evaluated.
+/// Receives the task's answer to a job. If the ticket is dropped before the job's turn, the job is not evaluated.
 pub(crate) type Ticket = oneshot::Receiver<Result<Sequenced, ServiceError>>;
 
+/// The sending end of a [`Ticket`].
 type Caller = oneshot::Sender<Result<Sequenced, ServiceError>>;
 
+/// An item in the queue of a database's task.
 struct Job {
     work: Work,
+    /// Whose share of threads and memory the evaluation uses.
     consumer: Consumer,
     trace: Option<Arc<WriteTrace>>,
     caller: Caller,
-    /// Those of the later jobs in its entry.
+    /// The callers of later jobs whose inserts were combined into this job's entry.
     joined: Vec<Caller>,
 }
 
-/// Runs the [`Sequencer`] of each database that has writes under way, as a task of its own.
+/// Runs the [`Sequencer`] of each database that has writes in progress, in a task of its own.
 pub(crate) struct Sequencers {
     raft: Raft,
     engine: Arc<Engine>,
     proposals: ProposalQueue,
+    /// The job queue of each database that currently has a task.
     queues: Mutex<HashMap<DatabaseId, mpsc::Sender<Job>>>,
-    /// These limit threads and memory: the memory of both kinds of work is counted in the budget, but never refused.
+    /// Limits the threads that evaluate writes. That also bounds their memory, which counts in the budget but is never
+    /// refused.
     evaluations: Pool,
+    /// Limits the threads that run searches outside the sequencers. Their memory is also counted but never refused.
     searches: Pool,
-    /// Transactions have threads of their own, so that theirs hold up no sequencer.
+    /// Limits the threads for the statements of transactions. The pool is separate so that slow statements hold up no
+    /// sequencer.
     statements: Pool,
 }
 
@@ -146,10 +164,10 @@ impl Sequencers {
         })
     }
 
-    /// Adds a request behind the others of its database.
+    /// Appends `work` to the queue of `database`, and spawns the database's task if none is running.
     ///
     /// # Errors
-    /// Too many are waiting.
+    /// `Overloaded` if the queue is full.
     pub(crate) fn submit(
         self: &Arc<Self>,
         database: DatabaseId,
@@ -168,10 +186,11 @@ impl Sequencers {
         Ok(ticket)
     }
 
-    /// Runs a search to its end, and returns the next request.
+    /// Runs `search` outside the sequencer, in short slices, until it reaches a window with a match or the last window.
+    /// Returns the request with which the sequencer evaluates that window.
     ///
     /// # Errors
-    /// The deadline came first.
+    /// `OutcomeUnknown` if the deadline passes first.
     pub(crate) async fn search(
         &self,
         mut search: Box<Search>,
@@ -192,15 +211,18 @@ impl Sequencers {
         Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
     }
 
-    /// Runs work that must not be refused where it may block.
+    /// Waits for an evaluation thread from the share of `consumer`, and runs `work`, which may block. The memory that
+    /// `work` allocates is counted, but never refused.
     pub(crate) async fn evaluate<T>(&self, consumer: Consumer, work: impl FnOnce() -> T) -> T {
         let _thread = self.evaluations.take(consumer, 1).await;
         blocking(|| self.engine.databases().memory().hold(0).measure(Mode::Count, work))
     }
 
-    /// Runs a part of a transaction's statement where it may block, within the memory and the time of its request.
+    /// Runs a part of a transaction's statement on a thread that may block, within the memory limit and the deadline of
+    /// the current request.
     pub(crate) async fn evaluate_statement<T>(&self, work: impl FnOnce() -> T) -> T {
         match coffer_memory::current() {
+            // A heavy request is already on such a thread, and already measured.
             Some((_, Mode::Limit | Mode::Pace)) => work(),
             Some((account, Mode::Count)) => {
                 let _thread = self.statements.take(account.consumer(), 1).await;
@@ -210,11 +232,13 @@ impl Sequencers {
         }
     }
 
+    /// Returns a `NotLeader` error, which names the leader if another member is known to lead.
     fn not_leader(&self) -> ServiceError {
         refuse_unless_leader(&self.raft).err().unwrap_or(ServiceError::NotLeader(LeaderHint::default()))
     }
 
-    /// Whether Raft would take a proposal of `term`, as far as its metrics show.
+    /// Whether Raft would accept a proposal for `term`, judging by its metrics: this member leads in that term, and a
+    /// majority has confirmed it within openraft's leader lease.
     fn can_propose(&self, term: u64) -> bool {
         let metrics = self.raft.metrics();
         let lease = Duration::from_millis(self.raft.config().election_timeout_max);
@@ -229,13 +253,14 @@ impl Sequencers {
     }
 }
 
-/// The task of one database.
+/// The state of the task that sequences the writes of one database.
 struct Task {
     shared: Arc<Sequencers>,
     database: DatabaseId,
     sequencer: Sequencer,
+    /// Jobs that were received but not yet evaluated, in order of arrival.
     waiting: VecDeque<Job>,
-    /// Has a receiver for each proposal that Raft has not answered.
+    /// Has one receiver for each proposal that Raft has not answered, so it is closed when none is outstanding.
     in_flight: watch::Sender<()>,
 }
 
@@ -245,6 +270,7 @@ impl Task {
         Self { shared, database, sequencer, waiting: VecDeque::new(), in_flight: watch::Sender::new(()) }
     }
 
+    /// Evaluates jobs in steps and passes on the results, until no job waits and Raft has answered all proposals.
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
         loop {
             if self.waiting.is_empty() {
@@ -252,7 +278,8 @@ impl Task {
                     biased;
                     job = jobs.recv() => self.waiting.extend(job),
                     () = self.in_flight.closed() => {
-                        // Under the lock, no job can arrive.
+                        // `submit` sends while it holds this lock, so no job can arrive between the check and the
+                        // removal of the queue.
                         let mut queues = self.shared.queues();
                         if jobs.is_empty() {
                             queues.remove(&self.database);
@@ -261,13 +288,15 @@ impl Task {
                     }
                 }
             }
-            // Only this database's writers wait for its compactions. A stall in apply would hold up all databases.
+            // Throttle here, where only this database's writers wait for its compactions. A RocksDB stall during apply
+            // would hold up all databases.
             let pause = self.shared.engine.databases().take_write_pause(self.database);
             if !pause.is_zero() {
                 metrics::counter!(WRITE_PAUSES).increment(1);
                 sleep(pause).await;
             }
-            // Its entry would wait for the earlier ones anyway, so calls that have arrived get the chance to join it.
+            // The entry of a small insert would wait for the proposals in flight anyway. Yield once, so that other
+            // calls that have already arrived can submit their inserts and share the entry.
             if !self.in_flight.is_closed()
                 && matches!(self.waiting.front(), Some(Job { work: Work::Write(request, _), .. }) if joining::joinable(request).is_some())
             {
@@ -283,6 +312,7 @@ impl Task {
                 Some(first) => shared.evaluate(first.consumer, || self.evaluate(true)).await,
                 None => self.evaluate(false),
             };
+            // Jobs wait but none was evaluated, so a barrier blocks the first one.
             if steps.is_empty() && !self.waiting.is_empty() {
                 self.wait_for_barrier().await;
             }
@@ -295,7 +325,8 @@ impl Task {
         }
     }
 
-    /// Whether the next step needs no blocking thread.
+    /// Whether the next step is cheap enough to run without a blocking thread: the waiting jobs before the first
+    /// [`Work::Lend`] are short writes, and none is a commit.
     fn is_short(&self) -> bool {
         let mut step =
             self.waiting.iter().map(|job| &job.work).take_while(|work| !matches!(work, Work::Lend(_)));
@@ -306,15 +337,19 @@ impl Task {
             && !step.any(|work| matches!(work, Work::Commit(..)))
     }
 
-    /// Takes waiting jobs until one is blocked or wants the sequencer, or the time of a step is over. Those that
-    /// `can_be_long` end at their deadlines.
+    /// Runs one step: evaluates waiting jobs in order, until a job is blocked by a barrier or asks to borrow the
+    /// sequencer, or `LONGEST_STEP` has passed. Writes and commits whose callers have gone are dropped.
+    ///
+    /// Returns each job with the outcome of its evaluation, or with `None` for a [`Work::Lend`]. `can_be_long` is set
+    /// on a blocking thread; each write is then measured, and interrupted at its deadline.
     fn evaluate(&mut self, can_be_long: bool) -> Vec<(Job, Option<Result<Step, StorageError>>)> {
         let engine = &self.shared.engine;
         let begun = Instant::now();
         let mut steps = Vec::new();
         while (steps.is_empty() || begun.elapsed() < LONGEST_STEP)
             && let Some(mut job) = self.waiting.pop_front_if(|job| match &job.work {
-                // Also if its caller has gone: `is_short` has not looked beyond it.
+                // A loan ends the step even if its caller has gone, because `is_short` has not checked the jobs behind
+                // it.
                 Work::Lend(term) => !self.sequencer.is_blocked_in(engine.transactions(), *term),
                 _ if job.caller.is_closed() => true,
                 Work::Write(request, _) => !self.sequencer.is_blocked(engine.transactions(), request),
@@ -333,7 +368,7 @@ impl Task {
                     let mut sequence =
                         || joining::sequence(sequencer, engine, request, waiting, &mut job.joined);
                     if can_be_long {
-                        // It never waits, since the other writes of its database would wait too.
+                        // The timeout for waits is zero, because all other writes of the database would wait too.
                         let account = engine.databases().memory().account(
                             job.consumer,
                             deadline.at().into_std(),
@@ -352,6 +387,7 @@ impl Task {
                     )
                 }
             };
+            // The job must wait until the pending proposals are applied, and then runs before all others.
             if matches!(step, Ok(Step::Again)) {
                 self.waiting.push_front(job);
                 break;
@@ -361,7 +397,8 @@ impl Task {
         steps
     }
 
-    /// Waits until the sequencer is back. All earlier proposals are with Raft.
+    /// Sends the sequencer to the job's caller, and waits until it is returned. All earlier proposals of this task are
+    /// already in the proposal queue, so the borrower's proposal follows them.
     async fn lend(&mut self, job: Job) {
         let (lender, back) = oneshot::channel();
         let database = self.database;
@@ -371,8 +408,12 @@ impl Task {
         self.sequencer = back.await.expect("a loan is given back when it is dropped");
     }
 
+    /// Waits until Raft has answered all proposals, including the barrier that blocks the first job, but at most
+    /// `LEADERSHIP_CHECK`. Then fails the jobs at the front of the queue that this member can no longer propose, so
+    /// that their clients look for the new leader instead of waiting until their deadlines.
     async fn wait_for_barrier(&mut self) {
         if timeout(LEADERSHIP_CHECK, self.in_flight.closed()).await.is_ok() {
+            // Nothing is pending any more, so a new sequencer can start from the published state.
             self.sequencer = Sequencer::new(self.database);
         }
         while let Some(job) = self.waiting.pop_front_if(|job| !self.shared.can_propose(job.work.term())) {
@@ -380,12 +421,14 @@ impl Task {
         }
     }
 
+    /// Acts on the outcome of a job's evaluation: adds its proposals, if any, to the proposal queue, and answers its
+    /// callers.
     async fn pass_on(&self, job: Job, step: Result<Step, StorageError>) {
         let step = match step {
             Ok(Step::Span(mut proposals, results)) => {
                 let last = proposals.pop().expect("a span has entries");
                 for piece in proposals {
-                    // If Raft refuses one, the log refuses the last one too.
+                    // The answer for a piece isn't needed: if Raft refuses a piece, the log refuses the last entry too.
                     let (mut queued, _) = Queued::new(piece.dated_by_log(), job.work.term(), None);
                     queued.count_in(&self.in_flight);
                     self.shared.proposals.push(queued).await;
@@ -395,11 +438,12 @@ impl Task {
             step => step,
         };
         let sequenced = match step {
-            Ok(Step::Span(..) | Step::Again) => unreachable!("they were handled before"),
+            Ok(Step::Span(..) | Step::Again) => unreachable!("a span became a proposal above, and `evaluate` requeues `Again`"),
             Ok(Step::Propose(proposal, results)) => {
                 job.trace.iter().for_each(|trace| trace.add_writes(job.joined.len()));
                 let proposal = match &job.work {
-                    // Older members take `$$NOW` from it, which all windows of a write share.
+                    // Older members evaluate the command themselves, and take `$$NOW` from its time. That must be equal
+                    // in all windows of a write, so the log must not replace it.
                     Work::Write(request, _) if !request.is_evaluated() => proposal,
                     _ => proposal.dated_by_log(),
                 };
@@ -432,13 +476,14 @@ impl Task {
                 Err(ServiceError::Transaction(error.into()))
             }
             Err(StorageError::Locked(error) | StorageError::DiskFull(error)) => Err(error.into()),
-            // As if its caller had stopped waiting first, so that a client gets one answer for both.
+            // The evaluation was interrupted at the deadline. Use the error that the caller's own timeout gives, so
+            // that the client sees the same answer whichever comes first.
             Err(StorageError::Cancelled) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
             Ok(Step::TermEnded) => Err(self.shared.not_leader()),
             Err(error @ StorageError::Panicked) => {
                 Err(ServiceError::from_storage("evaluate a write", &error))
             }
-            // This member stops, and the next leader can try.
+            // Any other storage error stops this member. The client can retry with the next leader.
             Err(_) => Err(self.shared.not_leader()),
         };
         // A caller that has gone needs no answer.

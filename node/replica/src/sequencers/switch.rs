@@ -1,4 +1,5 @@
-//! Takes the sequencers of a tenant's databases for the entry that switches all of them to their restored collections.
+//! The last step of a tenant's restore: borrows the sequencers of the tenant's databases, and proposes the one entry
+//! that switches all of them to their restored collections.
 
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::Command;
@@ -17,11 +18,13 @@ use crate::submission::{applied, sequenced};
 use crate::time::{Deadline, now_ms};
 
 impl Serving {
-    /// Proposes a switch, and waits until it is applied. Writes to its databases wait meanwhile.
+    /// Proposes the entry that switches a tenant's databases to their restored collections, and waits until it is
+    /// applied. Writes to these databases wait meanwhile. `deadline` limits only the wait for earlier writes.
     ///
     /// # Errors
-    /// After `OutcomeUnknown`, the record [`LAST_SWITCH`](coffer_storage::sequencer::LAST_SWITCH) tells the next leader. After all
-    /// others nothing has changed.
+    /// After `OutcomeUnknown`, the next leader learns from the record
+    /// [`LAST_SWITCH`](coffer_storage::sequencer::LAST_SWITCH) whether the switch took effect. After any other error,
+    /// nothing has changed.
     pub fn switch<'a>(
         &'a self,
         switch: &'a Switch,
@@ -52,12 +55,14 @@ impl Serving {
             let (mut queued, answer) = Queued::new(proposal.dated_by_log(), switch.term, None);
             loans.iter().for_each(|loan| queued.count_in(&loan.in_flight));
             sequencers.proposals.push(queued).await;
+            // The switch is now a barrier in each sequencer, so later writes still wait until it is applied.
             drop(loans);
             applied(answer).await.map(drop)
         })
     }
 
-    /// In the order of the ids, as commits do. Returns when Raft has answered all earlier proposals for these databases.
+    /// Borrows the sequencers of all databases of `switch`, and waits until Raft has answered all their earlier
+    /// proposals. It borrows in ascending order of ids, as commits do, so that the two can't deadlock.
     async fn borrow_sequencers(&self, switch: &Switch) -> Result<Vec<Loan>, ServiceError> {
         let mut loans = Vec::with_capacity(switch.staged.len());
         for database in switch.staged.keys() {
