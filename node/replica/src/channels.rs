@@ -1,4 +1,4 @@
-//! Connections to peers, opened on first use and kept.
+//! gRPC connections to peers, which are opened on first use and then cached.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,29 +7,37 @@ use coffer_tls::ToPeer;
 use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint};
 
-/// The connect timeout. A peer of the same replica set is a few milliseconds away; a dead host never answers.
+/// The timeout for connecting. It can be short, because a peer is a few milliseconds away, while a dead host never
+/// answers.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The keepalive interval: together with [`PING_TIMEOUT`] the time until a vanished peer (power, network) is detected.
+/// The interval of HTTP/2 keepalive pings. Together with [`PING_TIMEOUT`], it determines how soon a peer that has lost
+/// power or its network is detected.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The timeout for the answer to a ping, after which the connection is closed.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The same for snapshots, whose pings wait behind data on a slow link.
+/// The ping timeout on connections for snapshots. It is longer, because pings wait behind data on a slow link.
 const SNAPSHOT_PING_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// HTTP/2 windows for peers' answers; the server has its own. Answers are short, but h2 closes a connection if more
-/// short frames are queued than half of this allows for, at a few hundred bytes each (`too_many_data_frames`).
+/// The size of the HTTP/2 flow control windows for the peers' responses; the server sets the windows for requests.
+/// Responses are short, but the window must be large: h2 counts each queued short frame as a few hundred bytes, and
+/// closes the connection if they exceed half of the window (`too_many_data_frames`).
 const ANSWERS_WINDOW: u32 = 8 << 20;
 
-/// The connections to all peers: one for each purpose and peer, at most three times as many as members were ever known.
+/// The cache of Raft's connections, one for each peer and [`Purpose`], each with the address that it was made for.
+/// Entries are never removed, so there are at most three for each member that was ever known.
 #[derive(Default)]
 pub struct Channels(BTreeMap<(u64, Purpose), (String, Result<Channel, String>)>);
 
 impl Channels {
-    /// The connection to `target` at `address`, opened by its first call. An invalid address is returned as text, since
-    /// openraft has no error for it here.
+    /// Returns the connection to `target` for `purpose`, and creates a new one if there is none for `address`. It
+    /// connects when its first call is made.
+    ///
+    /// # Errors
+    /// The address is invalid. The error is text for the caller to report later, because openraft allows no error when
+    /// it creates a client.
     pub fn get(
         &mut self,
         tls: Option<ToPeer>,
@@ -48,14 +56,16 @@ impl Channels {
     }
 }
 
-/// A connection to `address` (`host:port`) that the first call makes.
+/// Creates an uncached connection to `address` (`host:port`), which connects when its first call is made. It uses TLS
+/// if `tls` is given.
 ///
 /// # Errors
-/// The address cannot be one.
+/// The address is invalid.
 pub fn lazy_channel(tls: Option<ToPeer>, address: &str) -> Result<Channel, String> {
     channel_with(tls, address, PING_TIMEOUT)
 }
 
+/// Like [`lazy_channel`], with a given timeout for keepalive pings.
 fn channel_with(tls: Option<ToPeer>, address: &str, ping_timeout: Duration) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| format!("invalid address `{address}`: expected host:port ({error})"))?;
@@ -77,7 +87,7 @@ fn channel_with(tls: Option<ToPeer>, address: &str, ping_timeout: Duration) -> R
 /// wait behind megabytes of entries, nor entries behind a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Entries, votes and the transfer of leadership.
+    /// Log entries, votes and the transfer of leadership.
     Log,
     /// Heartbeats.
     Heartbeat,
@@ -85,16 +95,17 @@ pub enum Purpose {
     Snapshot,
 }
 
-/// One connection per peer, opened by its first call. Separate from Raft's: a call about keys can take seconds, and
-/// must not delay heartbeats.
+/// The cache of connections for calls outside of log replication, one for each peer. They are separate from Raft's
+/// connections, because a call about keys can take seconds and must not delay heartbeats.
 #[derive(Default)]
 pub struct PeerChannels(Mutex<BTreeMap<u64, (String, Channel)>>);
 
 impl PeerChannels {
-    /// The connection to `peer` at `address` (`host:port`).
+    /// Returns the connection to `peer`, and creates a new one if there is none for `address` (`host:port`). It
+    /// connects when its first call is made.
     ///
     /// # Errors
-    /// The address cannot be one.
+    /// The address is invalid.
     pub fn get(&self, tls: Option<ToPeer>, peer: u64, address: &str) -> Result<Channel, String> {
         let mut channels = self.0.lock();
         if let Some((_, channel)) = channels.get(&peer).filter(|(known, _)| known == address) {

@@ -1,4 +1,5 @@
-//! Everything that a call can fail with.
+//! The error type of all calls that a member serves. For a write, it distinguishes failures after which nothing was
+//! done from those whose outcome is unknown.
 
 use std::time::Duration;
 
@@ -13,12 +14,12 @@ use crate::condition::NotServing;
 use crate::help::{hint, of_storage};
 use crate::refusal::Refusal;
 
-/// Where to go instead.
+/// The leader as far as this member knows, so that a client can send its call there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderHint {
     /// The leader's id, if known.
     pub id: Option<u64>,
-    /// Its `host:port`, if known.
+    /// The leader's `host:port`, if known.
     pub address: Option<String>,
 }
 
@@ -38,48 +39,49 @@ impl From<&RaftMetrics<TypeConfig>> for LeaderHint {
     }
 }
 
-/// Why a write may or may not take effect.
+/// Why the outcome of a write is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Uncertainty {
-    /// The deadline came while it was under way.
+    /// The deadline passed while the write was in progress.
     Deadline,
-    /// Leadership changed, or this member stops, while it was under way.
+    /// The leader changed, or this member began to stop, while the write was in progress.
     Interrupted(LeaderHint),
 }
 
-/// What a call fails with.
+/// The error of a call to a member. The gRPC and MongoDB front ends convert it into their own codes.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ServiceError {
-    /// The member has no data to answer from.
+    /// The member is not in the state Serving, so it can't access its data.
     #[error(transparent)]
     NotServing(#[from] NotServing),
-    /// Another member leads, or none does just now. Nothing was done.
+    /// Another member is the leader, or there is currently no leader. Nothing was done.
     #[error("this member is not the leader{}", leader_text(.0))]
     NotLeader(LeaderHint),
     /// A queue is full. Nothing was done.
     #[error("this member is overloaded: too many {queue}; retry later")]
     Overloaded {
-        /// Which queue.
+        /// The name of the full queue, such as `writes`.
         queue: &'static str,
-        /// When to try again.
+        /// How long the client should wait before it retries.
         retry_after: Duration,
     },
-    /// A write may or may not take effect.
+    /// A write may have taken effect, or may still do so. Retrying it is safe only with the same retry token.
     #[error(
         "{}; the outcome of the write is unknown: retry it with the same retry token, or read the data",
         uncertainty_text(.0)
     )]
     OutcomeUnknown(Uncertainty),
-    /// A read could not be shown to be fresh.
+    /// The member could not confirm that a read would see all acknowledged writes. The text says why.
     #[error("can't confirm the read: {0}")]
     ReadNotConfirmed(&'static str),
-    /// The time for a read or a wait is over.
+    /// A read or a wait timed out. The text names the awaited event, and completes the phrase "timed out before".
     #[error("timed out before {0}")]
     Deadline(&'static str),
     /// The request is invalid or can't be executed.
     #[error("{0}")]
     Refused(Refusal),
-    /// The call's transaction is not open, or the call has aborted it: an error of the whole call, not of a statement.
+    /// The call's transaction is not open, or the call has aborted it. Unlike `Refused`, this always fails the whole
+    /// call, not a single statement.
     #[error("{0}")]
     Transaction(Refusal),
     /// The retry token is older than the session's last write.
@@ -88,13 +90,13 @@ pub enum ServiceError {
          available"
     )]
     StaleRetryToken,
-    /// The database in which the write took effect, in whole or in part, was dropped since.
+    /// The write took effect, at least partly, in a database that has since been dropped.
     #[error(
         "the write took effect, at least partly, in a database that has since been dropped; it is not \
          repeated"
     )]
     DatabaseDropped,
-    /// The caller means another replica set. Nothing was done.
+    /// The call is addressed to another replica set. The text identifies this member's replica set. Nothing was done.
     #[error(
         "the call is meant for another replica set than this member's, {0}: this address previously \
          belonged to a member of that one"
@@ -106,22 +108,25 @@ pub enum ServiceError {
     /// The login failed, or the connection needs TLS. Nothing was done.
     #[error("{0}")]
     Unauthenticated(&'static str),
-    /// The caller has no login or no role that allows this. Nothing was done.
+    /// The caller is not logged in, or has no role that allows the call. Nothing was done.
     #[error("{0}")]
     Unauthorized(String),
-    /// A fault of this member. Its log says which.
+    /// A fault in this member, such as a disk error or a panic. The details are only in the member's log.
     #[error("internal error of this member: see its log")]
     Internal,
 }
 
 impl ServiceError {
-    /// An internal error: details are logged, not returned.
+    /// Logs `error` with the name of the failed operation, `what`, and returns `Internal`, which hides the details from
+    /// the client.
     pub fn internal(what: &'static str, error: &dyn std::error::Error) -> Self {
         tracing::error!(what, error = %error, "a call failed because of an internal error");
         Self::Internal
     }
 
-    /// This error for a call that has had an effect: none that tells a client that it may simply repeat the call.
+    /// Converts this error for a call of which a part has already taken effect. Errors after which a client would
+    /// simply send the call again become `OutcomeUnknown`, or a refusal in the case of `Overloaded`. Other errors are
+    /// unchanged.
     #[must_use]
     pub fn after_effect(self) -> Self {
         match self {
@@ -139,7 +144,8 @@ impl ServiceError {
         }
     }
 
-    /// As [`ServiceError::from_storage`], where a refusal ends a transaction.
+    /// Like [`ServiceError::from_storage`], for an operation whose refusal ends a transaction: returns `Transaction`
+    /// instead of `Refused`.
     pub fn in_transaction(what: &'static str, error: &StorageError) -> Self {
         match Self::from_storage(what, error) {
             Self::Refused(refusal) => Self::Transaction(refusal),
@@ -147,7 +153,9 @@ impl ServiceError {
         }
     }
 
-    /// A result of storage: the caller's fault, or this member's.
+    /// Converts a storage error. A missing database or an error in the request becomes `Refused`, and a cancellation
+    /// becomes `Deadline`. Anything else is this member's fault: it is logged with the name of the operation, `what`,
+    /// and becomes `Internal`.
     pub fn from_storage(what: &'static str, error: &StorageError) -> Self {
         if let StorageError::DatabaseNotFound(_) = error {
             return Refusal::namespace_not_found("the database does not exist or was dropped").into();
@@ -178,6 +186,7 @@ impl From<DocumentError> for ServiceError {
     }
 }
 
+/// The end of the message of `NotLeader`, which names the leader if it is known.
 fn leader_text(hint: &LeaderHint) -> String {
     match hint {
         LeaderHint { id: Some(id), address: Some(address) } => format!("; member {id} at {address} is"),
@@ -186,6 +195,7 @@ fn leader_text(hint: &LeaderHint) -> String {
     }
 }
 
+/// The start of the message of `OutcomeUnknown`.
 fn uncertainty_text(uncertainty: &Uncertainty) -> &'static str {
     match uncertainty {
         Uncertainty::Deadline => "the write timed out",
@@ -193,7 +203,8 @@ fn uncertainty_text(uncertainty: &Uncertainty) -> &'static str {
     }
 }
 
-/// A write may have taken effect, or still can; `hint` names who leads now.
+/// The `OutcomeUnknown` error for a write that a change of the leader or a shutdown has interrupted. `hint` names the
+/// new leader, if known.
 #[must_use]
 pub fn interrupted(hint: LeaderHint) -> ServiceError {
     ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))

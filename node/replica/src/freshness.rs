@@ -1,27 +1,31 @@
-//! How current a follower's data is, for clients that limit the staleness of their reads.
+//! Tracks how current a follower's data is, for clients that limit the staleness of their reads.
 
 use parking_lot::Mutex;
 
-/// Follows the commit indexes in the leader's heartbeats.
+/// Estimates the time up to which this member has applied all committed writes, from the commit indexes that the leader
+/// sends.
 #[derive(Debug, Default)]
 pub struct Freshness(Mutex<Marks>);
 
 #[derive(Debug, Default)]
 struct Marks {
-    /// A commit index that may not be applied yet, and when it was received.
+    /// A commit index that may not be applied yet, and the time at which it was received.
     pending: Option<(u64, i64)>,
+    /// The time at which the last commit index that is known to be applied was received; 0 if there is none.
     current_at_ms: i64,
 }
 
 impl Freshness {
-    /// Notes that the leader had committed `index` at `now_ms`.
+    /// Records that the leader had committed `index` at the time `now_ms`. Ignored while an earlier index is pending.
     pub fn committed(&self, index: u64, now_ms: i64) {
-        // Not replaced: under load, the newest commit index is never applied yet.
+        // Keep the older index. Under load the newest commit index is never applied yet, so replacing the pending one
+        // would keep the time from ever advancing.
         self.0.lock().pending.get_or_insert((index, now_ms));
     }
 
-    /// A time, in milliseconds since 1970, before which all committed writes are in `applied`; 0 if unknown. It is as
-    /// precise as the interval between calls.
+    /// Returns a time, in milliseconds since 1970, such that all writes committed before it are applied; 0 if unknown.
+    /// `applied` is this member's applied index. Only this method clears the pending index, so the result can be too
+    /// old by the interval between its calls.
     pub fn current_at_ms(&self, applied: u64) -> i64 {
         let mut marks = self.0.lock();
         if let Some((_, time_ms)) = marks.pending.take_if(|(index, _)| *index <= applied) {

@@ -1,4 +1,5 @@
-//! How many calls run at once, how many wait, and how many bytes they hold. Each is a [`Pool`], so no consumer keeps the others out.
+//! Admission control: limits how many calls run at once, how many wait, and how many bytes they hold. Each limit is a
+//! [`Pool`], which keeps a reserve, so that no user or tenant can lock out the others.
 
 use std::time::Duration;
 
@@ -11,51 +12,59 @@ use tokio::time::timeout_at;
 use crate::error::ServiceError;
 use crate::time::Deadline;
 
-/// Requests refused because a queue was full; label `queue`.
+/// The metric that counts requests refused because a queue was full. Its label `queue` names the queue.
 pub const QUEUE_REFUSED: &str = "coffer_queue_refused_total";
 
-/// Counts a request that was refused because `queue` (`writes`, `reads`, `cursors`, `client_cursors`) was full.
+/// Counts a request that was refused because `queue` (such as `writes`, `reads` or `cursors`) was full.
 pub fn queue_refused(queue: &'static str) {
     counter!(QUEUE_REFUSED, "queue" => queue).increment(1);
 }
 
-/// When a refused call may come again.
+/// How long a client is asked to wait before it retries a refused call.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-/// Counts a request that `queue` has no room for, and returns its error.
+/// Counts a request that was refused because `queue` was full, and returns the `Overloaded` error for it.
 pub fn overloaded(queue: &'static str) -> ServiceError {
     queue_refused(queue);
     ServiceError::Overloaded { queue, retry_after: RETRY_AFTER }
 }
 
-/// A number of places, and a line of bounded length before them.
+/// Limits one kind of call: a fixed number of slots for running calls, and a bounded queue of calls that wait for a
+/// slot. Clones share the limits.
 #[derive(Clone, Debug)]
 pub struct Gate {
+    /// The name of the gate in metrics and errors.
     queue: &'static str,
+    /// One unit for each running call.
     places: Pool,
-    /// Those that have a place, and those that wait.
+    /// One unit for each admitted call, whether it runs or waits for a slot.
     line: Pool,
-    /// A second line, for calls that [stand aside](Permit::release_while).
+    /// Replaces `line` for calls that have [waited for a lock](Permit::release_while), so that they don't fill the
+    /// queue.
     aside: Pool,
+    /// The bytes held by all admitted calls; `None` if they are not limited.
     bytes: Option<Pool>,
 }
 
-/// A place; given back when it is dropped.
+/// A call's slot in a [`Gate`], with its share of the gate's other limits. Dropping the permit releases them.
 #[derive(Debug)]
 pub struct Permit {
-    /// `None` while its call stands aside.
+    /// The slot; `None` while the call has released it to wait for a lock.
     place: Option<Portion>,
+    /// The call's unit of the gate's `line`, or of its `aside` pool once the call has waited for a lock.
     _line: Option<Portion>,
-    /// Until it has moved to that line.
+    /// The pool that `_line` moves to at the first wait for a lock. `None` after that, and for permits that never move.
     aside: Option<Pool>,
     _bytes: Option<Portion>,
 }
 
 impl Permit {
-    /// Leaves its place, also in the line, to others while the call waits for a lock.
+    /// Releases the slot while the call awaits `wait`, typically for a lock, and then waits for a slot again. The call
+    /// also moves from the gate's queue to a separate one. Otherwise, calls that wait for one lock could fill the gate
+    /// and keep out all other calls.
     ///
     /// # Errors
-    /// As many calls as the line has room for are waiting already.
+    /// `Overloaded` if the separate queue is full. `wait` is not awaited then.
     pub async fn release_while<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
         let Some((places, consumer)) = self.place.as_ref().map(Portion::source) else {
             return Ok(wait.await);
@@ -72,30 +81,32 @@ impl Permit {
 }
 
 impl Gate {
-    /// `places` calls at once, `line` more that wait; `queue` is the name in metrics.
+    /// Creates a gate at which `places` calls run at once and `line` more can wait. `queue` is its name in metrics and
+    /// errors.
     pub fn new(queue: &'static str, places: usize, line: usize) -> Self {
         let all = places.saturating_add(line);
         Self { queue, places: Pool::new(places), line: Pool::new(all), aside: Pool::new(all), bytes: None }
     }
 
-    /// The same with a bound on the bytes of all calls, those in line included.
+    /// Adds a limit on the total bytes held by all calls, including those that wait.
     #[must_use]
     pub fn with_bytes(self, bytes: usize) -> Self {
         Self { bytes: Some(Pool::new(bytes)), ..self }
     }
 
-    /// Waits for a place for the present request, which holds `bytes`.
+    /// Waits for a slot for the current request, which holds `bytes` bytes.
     ///
     /// # Errors
-    /// The line is full, the bytes are used up, or no place came free before the deadline.
+    /// `Overloaded` if the queue is full, the limit on bytes is reached, or no slot came free before the deadline.
     pub async fn enter(&self, bytes: usize, deadline: &Deadline) -> Result<Permit, ServiceError> {
         self.enter_for(Consumer::current(), bytes, deadline).await
     }
 
-    /// As [`Gate::enter`], outside of a request.
+    /// Like [`Gate::enter`], but for an explicit `consumer`. Use this in code that doesn't run inside a measured
+    /// request.
     ///
     /// # Errors
-    /// As [`Gate::enter`].
+    /// `Overloaded` if the queue is full, the limit on bytes is reached, or no slot came free before the deadline.
     pub async fn enter_for(
         &self,
         consumer: Consumer,
@@ -105,7 +116,7 @@ impl Gate {
         let take = |pool: &Pool, amount| pool.try_take(consumer, amount).ok_or_else(|| self.refuse());
         let line = take(&self.line, 1)?;
         let bytes = self.bytes.as_ref().map(|pool| take(pool, bytes)).transpose()?;
-        // No timer if a place is free.
+        // Try without waiting first, to avoid the cost of a timer when a slot is free.
         let place = match self.places.try_take(consumer, 1) {
             Some(place) => place,
             None => {
@@ -115,11 +126,11 @@ impl Gate {
         Ok(Permit { place: Some(place), _line: Some(line), aside: Some(self.aside.clone()), _bytes: bytes })
     }
 
-    /// Waits for a place for more work of a call that must not be refused any more, even if the line is full. Another
-    /// gate limits the number of such calls.
+    /// Waits for a slot even if the queue is full, for further work of a call that must not be refused any more.
+    /// Another gate must limit the number of such calls.
     ///
     /// # Errors
-    /// The deadline passed.
+    /// `Deadline` if no slot came free in time.
     pub async fn reenter(&self, deadline: &Deadline) -> Result<Permit, ServiceError> {
         match timeout_at(deadline.at(), self.places.take(Consumer::current(), 1)).await {
             Ok(place) => Ok(Permit { place: Some(place), _line: None, aside: None, _bytes: None }),
@@ -127,10 +138,10 @@ impl Gate {
         }
     }
 
-    /// A place if one is free now.
+    /// Takes a slot for the current request without waiting.
     ///
     /// # Errors
-    /// None is free.
+    /// `Overloaded` if no slot is free.
     pub fn try_enter(&self) -> Result<Permit, ServiceError> {
         let take = |pool: &Pool| pool.try_take(Consumer::current(), 1).ok_or_else(|| self.refuse());
         Ok(Permit {
@@ -141,12 +152,12 @@ impl Gate {
         })
     }
 
-    /// How many calls have a place.
+    /// The number of calls that hold a slot.
     pub fn running(&self) -> usize {
         self.places.used()
     }
 
-    /// How many calls wait for one.
+    /// The number of calls that wait for a slot.
     pub fn waiting(&self) -> usize {
         self.line.used().saturating_sub(self.running())
     }
@@ -156,11 +167,12 @@ impl Gate {
     }
 }
 
-/// Runs `work` on a thread where it may block, with the memory and the meter of the present request. The slot is held until the work is
-/// done, even if the caller has stopped waiting, so that running work is counted.
+/// Runs `work` on a blocking thread, and books its memory and usage to the current request. `place` is held until the
+/// work ends, even if the caller has stopped waiting, so that the gate counts all running work. `what` describes the
+/// finished work, and completes the message "timed out before".
 ///
 /// # Errors
-/// Those of the work; the deadline passed before `what`; or the work panicked.
+/// The error of `work`, `Deadline` if the deadline passes first, or `Internal` if `work` panics.
 pub async fn blocking<T: Send + 'static>(
     what: &'static str,
     place: Permit,
@@ -184,13 +196,13 @@ pub async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Cancels when it is dropped: with the future of a call, or with the stream of a cursor. What has ended by then is not
-/// touched by it.
+/// A guard that cancels a blocking read when it is dropped. Keep it in the future of a call or the stream of a cursor,
+/// so that the read stops when its client has gone. A read that has already finished is not affected.
 #[derive(Default)]
 pub struct GivenUp(Cancel);
 
 impl GivenUp {
-    /// The flag that the read looks at.
+    /// Returns the cancellation flag to pass to the read, which checks it as it goes.
     pub fn flag(&self) -> Cancel {
         self.0.clone()
     }

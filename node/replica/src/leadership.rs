@@ -1,5 +1,6 @@
-//! Confirms this member's leadership before a linearizable read: ReadIndex, which is a new round of heartbeats,
-//! followed by a wait until it has applied everything committed at that moment (Raft dissertation, section 6.4).
+//! Confirms this member's leadership before a linearizable read, with Raft's ReadIndex protocol: a majority confirms
+//! the leader, which then waits until it has applied everything that was committed when the read arrived (Raft
+//! dissertation, section 6.4).
 
 use std::cmp::min;
 use std::time::Duration;
@@ -16,36 +17,44 @@ use crate::error::{LeaderHint, ServiceError};
 use crate::member::{Member, Serving};
 use crate::time::Deadline;
 
+/// Completes the message "timed out before" when the leadership was not confirmed in time.
 const MAJORITY_ANSWERED: &str = "a majority of the members answered";
 
-/// Whether a member leads, as far as its Raft knows.
+/// Whether this member is the leader according to its Raft's `metrics`. No majority is asked, so another leader may
+/// already have been elected.
 pub fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.current_leader == Some(metrics.id) || metrics.state.is_leader()
 }
 
-/// Runs `read` in Raft's task; `None` if Raft has stopped, or the member is stopping.
+/// Runs `read` on Raft's internal state, in Raft's own task. Returns `None` if Raft has stopped or the member is
+/// stopping.
 pub(crate) async fn read_raft_state<T: Send + 'static>(
     member: &Member,
     raft: &Raft,
     read: impl FnOnce(&RaftState<TypeConfig>) -> T + Send + 'static,
 ) -> Option<T> {
-    // openraft logs an error if it is asked after its end.
+    // Check first, because openraft logs an error if it is called after it has stopped.
     if member.is_stopping() || raft.metrics().borrow_watched().running_state.is_err() {
         return None;
     }
     raft.with_raft_state(read).await.ok()
 }
 
-/// On a leader, how long ago a majority last confirmed it; `None` before that, and on other members.
+/// On a leader, the time since a majority last confirmed it. `None` before the first confirmation, and on other
+/// members.
 pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
-    // The only voter is its own majority: no heartbeat ever renews openraft's time.
+    // A sole voter is its own majority, but gets no answers to heartbeats that would renew `last_quorum_acked`.
     if metrics.state.is_leader() && metrics.membership_config.voter_ids().eq([metrics.id]) {
         return Some(Duration::ZERO);
     }
     metrics.last_quorum_acked.map(|at| at.elapsed())
 }
 
-/// Spares a member that does not lead the work of checking what it will refuse. Raft itself decides in the end.
+/// Fails early on a member that is not the leader, to avoid preparing a request that Raft would refuse. Success
+/// guarantees nothing, because Raft checks the leadership again.
+///
+/// # Errors
+/// `NotLeader`, which names the leader if it is known.
 pub fn refuse_unless_leader(raft: &Raft) -> Result<(), ServiceError> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -55,19 +64,26 @@ pub fn refuse_unless_leader(raft: &Raft) -> Result<(), ServiceError> {
     Err(ServiceError::NotLeader(LeaderHint::from(&*metrics)))
 }
 
-/// Waits until this member, as leader, has applied all that was acknowledged before the call.
+/// Confirms with a round of heartbeats that this member is the leader, and waits until it has applied every write that
+/// was acknowledged before this call. A read that follows is linearizable.
 ///
 /// # Errors
-/// It does not lead, no majority answers, or the deadline came first.
+/// `NotLeader` if this member doesn't lead, `ReadNotConfirmed` if no majority answers or Raft has stopped, and
+/// `Deadline` if the deadline passes first.
 pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a, Result<(), ServiceError>> {
     confirm(raft, Duration::ZERO, deadline)
 }
 
 impl Serving {
-    /// As [`linearize`], for a client's read. Nothing else uses the lease, so that no write or key depends on a clock.
+    /// Gives a client's read the guarantee of [`linearize`] at a lower cost. It relies on the read lease if one is
+    /// configured. Otherwise it asks a majority for their stored votes, if all members support that. It falls back on a
+    /// round of heartbeats.
+    ///
+    /// Only client reads use the lease, so that no write or key operation depends on a clock.
     ///
     /// # Errors
-    /// Those of that function.
+    /// `NotLeader` if this member doesn't lead, `ReadNotConfirmed` if no majority answers or the member is stopping,
+    /// and `Deadline` if the deadline passes first.
     pub fn linearize_read<'a>(
         &'a self,
         deadline: &'a Deadline,
@@ -80,6 +96,7 @@ impl Serving {
         Box::pin(async move {
             match timeout_at(deadline.at(), self.read_index.get()).await {
                 Ok(Some(index)) => wait_applied(&self.engine, index, deadline).await,
+                // The votes did not confirm this leader. openraft decides, and gives the right error.
                 Ok(None) => linearize(&self.raft, deadline).await,
                 Err(_) => Err(ServiceError::Deadline(MAJORITY_ANSWERED)),
             }
@@ -87,7 +104,8 @@ impl Serving {
     }
 }
 
-/// As [`linearize`], where an answer of the majority to a message that is younger than `lease` will do.
+/// Implements [`linearize`]. No new heartbeats are needed if a majority has answered a message that was sent less than
+/// `lease` ago. A `lease` of zero always requires new answers.
 fn confirm<'a>(
     raft: &'a Raft,
     lease: Duration,
@@ -98,8 +116,8 @@ fn confirm<'a>(
         if planted!(StaleRead) && raft.metrics().borrow_watched().state.is_leader() {
             return Ok(());
         }
-        // After this time other members have started an election: openraft's own lease and timeout, each at most
-        // `election_timeout_max`.
+        // Waiting longer for a majority is pointless, because the other members have started an election by then. They
+        // wait for openraft's leader lease and then their election timeout, each at most `election_timeout_max`.
         let silence = Duration::from_millis(2 * raft.config().election_timeout_max);
         let option =
             LinearizerOption::new(Some(lease), true).with_wait_timeout(min(silence, deadline.left()));
@@ -126,10 +144,10 @@ fn confirm<'a>(
     })
 }
 
-/// Waits until this member has applied the entry at `index`, whether or not it leads.
+/// Waits until this member has applied the entry at `index`, whether or not it is the leader.
 ///
 /// # Errors
-/// The deadline came first, or the member stops.
+/// `Deadline` if the deadline passes first, and `ReadNotConfirmed` if the member is closing its databases.
 pub async fn wait_applied(engine: &Engine, index: u64, deadline: &Deadline) -> Result<(), ServiceError> {
     let mut applied = engine.databases().applied_index();
     timeout_at(deadline.at(), applied.wait_for(|applied| *applied >= index))

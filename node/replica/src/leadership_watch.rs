@@ -1,4 +1,4 @@
-//! Tells a task when this member starts or stops leading.
+//! Notifies a task when this member becomes the leader or stops being the leader.
 
 use std::convert::Infallible;
 
@@ -7,37 +7,41 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 
-/// Remembers what its task has seen, so that a change isn't lost while the task is busy.
+/// Watches this member's leadership for one task. It remembers the state that the task saw last, so that a change isn't
+/// missed while the task is busy.
 pub struct LeadershipWatch {
-    // Not all metrics: those change with every write.
+    // Only the server metrics, because the full metrics change with every write.
     metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    /// The last result of `current`.
     seen: Option<u64>,
 }
 
 impl LeadershipWatch {
-    /// Has seen no leadership yet.
+    /// Creates a watch that starts from "not the leader". On a leader, the first [`changed`](Self::changed) therefore
+    /// returns at once.
     pub fn new(raft: &Raft) -> Self {
         Self { metrics: raft.server_metrics(), seen: None }
     }
 
-    /// The term in which this member leads now, which counts as seen.
+    /// Returns the term in which this member leads now, or `None` if it doesn't lead, and marks that state as seen.
     pub fn current(&mut self) -> Option<u64> {
         let metrics = self.metrics.borrow_watched();
         self.seen = metrics.state.is_leader().then_some(metrics.vote.leader_id.term);
         self.seen
     }
 
-    /// Waits for any change of this member's role, its leader or the membership; `false` if Raft has stopped.
+    /// Waits for any change of this member's role, its leader or the membership. Returns `false` if Raft has stopped.
     pub async fn roles_changed(&mut self) -> bool {
         self.metrics.changed().await.is_ok()
     }
 
-    /// Returns [`current`](Self::current) once it differs from what was seen last.
+    /// Waits until [`current`](Self::current) differs from the state that was seen last, and returns the new value.
+    /// Never completes if Raft stops without such a change.
     pub async fn changed(&mut self) -> Option<u64> {
         let before = self.seen;
         while self.current() == before {
             if self.metrics.changed().await.is_err() {
-                // Raft has stopped, which others notice.
+                // Raft has stopped. Another task detects that and shuts the member down.
                 return std::future::pending().await;
             }
         }
@@ -45,7 +49,8 @@ impl LeadershipWatch {
     }
 }
 
-/// Runs `work` in each term that this member leads, and drops it when that ends.
+/// Runs `work(term)` in each term in which this member is the leader, and drops that future when the leadership ends.
+/// Never returns.
 pub async fn each_term<F: Future<Output = Infallible>>(raft: &Raft, work: impl Fn(u64) -> F) -> Infallible {
     let mut leadership = LeadershipWatch::new(raft);
     loop {

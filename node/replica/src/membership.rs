@@ -1,7 +1,7 @@
-//! Changes the members of the replica set.
+//! Adds, promotes and removes the members of the replica set.
 //!
-//! The leader makes all changes, one after the other. Changes that Raft would allow but operators would regret are
-//! rejected: a reused id, an address with another process, a removal that leaves no majority.
+//! The leader makes all changes, one at a time. It rejects some changes that Raft would allow but that would do harm:
+//! reusing an id, adding an address at which another process answers, or a removal that leaves no working majority.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -28,10 +28,16 @@ use crate::time::Deadline;
 use crate::transfer::{Ineligible, answered_within, answers, hand_over, has_caught_up, wait};
 use crate::transport::{PeerRecordError, ask_peer_record};
 
-/// The timeout for a new member's answer.
+/// How long a change waits for a new member to answer, or for the remaining voters before a removal.
 const HELLO_LIMIT: Duration = Duration::from_secs(2);
 
-/// Adds a learner, if it answers and `verified` finds that it may get data.
+/// Adds member `id` at `address` as a learner, and returns the new list of members. Doesn't wait until the learner has
+/// caught up. `verified` is awaited once the new member has answered, and checks that it may receive data.
+///
+/// # Errors
+/// `Refused` for an invalid address or the id 0. `Membership` if the id or the address was already used, or the new
+/// member doesn't answer, runs an older version or fails `verified`. Otherwise, this member can't confirm that it
+/// leads, or the outcome of the change is unknown.
 pub async fn add(
     member: &Member,
     serving: Arc<Serving>,
@@ -44,23 +50,34 @@ pub async fn add(
     let metrics = leading(&serving.raft, &deadline).await?;
     let membership = metrics.membership_config.membership();
     check_new(id, &address, membership)?;
+    // The id is not in the membership, so recorded progress under it must come from a removed member.
     if matches!(member.peer_record(id), PeerRecord::Remembered(_)) {
         return Err(refused(format!(
             "member {id} was removed from this replica set, and ids can't be reused: choose another id"
         )));
     }
+    // The `Recall` call serves as a probe: only the right member of this replica set accepts it, and the answer
+    // contains that member's feature version.
     let limit = HELLO_LIMIT.min(deadline.left());
     let asked = ask_peer_record(member, id, member.dialled(id, &address), limit).await;
-    let (_, feature) = asked.map_err(|error| refused(absent(id, &address, &error)))?;
-    check_program(id, feature)?;
+    let (_, feature) = asked.map_err(|error| refused(probe_failure(id, &address, &error)))?;
+    check_version(id, feature)?;
     verified.await.map_err(|why| refused(format!("member {id} would get no data: {why}")))?;
+    // Without this, the learner would count as the oldest version until it reports its own.
     serving.log.peer_memory().note_feature(id, feature);
     let node = BasicNode::new(address);
     let response = outcome(&deadline, serving.raft.add_learner(id, node, false)).await?;
     Ok(members_after(&serving.raft, &response))
 }
 
-/// Makes a learner a voter, when it has the log and `serves_tenants` finds nothing lacking.
+/// Makes the learner `id` a voter, and returns the new list of members. Does nothing if it already votes.
+///
+/// First waits until the learner has nearly the whole log. `serves_tenants` then checks that the learner has applied
+/// the tenants' writes and can fetch their keys.
+///
+/// # Errors
+/// `Membership` if the member doesn't exist, doesn't answer, has not caught up by the deadline, or fails
+/// `serves_tenants`. Otherwise, this member can't confirm that it leads, or the outcome of the change is unknown.
 pub async fn promote(
     serving: Arc<Serving>,
     id: u64,
@@ -77,16 +94,20 @@ pub async fn promote(
     }
     await_log(&serving, id, &deadline).await?;
     serves_tenants.await.map_err(|why| refused(format!("{}: {why}", unready(id, true))))?;
-    // Again, because the member may have failed meanwhile.
+    // Check again, because the learner may have failed while `serves_tenants` was waiting.
     await_log(&serving, id, &deadline).await?;
     let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
     let response = outcome(&deadline, serving.raft.change_membership(change, true)).await?;
     Ok(members_after(&serving.raft, &response))
 }
 
-/// Waits until the learner `id` has nearly the whole log, and has answered since this call.
+/// Waits until the learner `id` has nearly the whole log, and has answered a message sent after this call began.
+///
+/// # Errors
+/// `NotLeader` if this member loses its leadership. `Membership` at the deadline, with the progress of the learner's
+/// copy if one is running.
 async fn await_log(serving: &Serving, id: u64, deadline: &Deadline) -> Result<(), ServiceError> {
-    let asked = roll_call(&serving.raft).await;
+    let asked = send_heartbeats(&serving.raft).await;
     let caught_up = wait(&serving.raft, deadline.at(), |metrics| {
         !metrics.state.is_leader()
             || (has_caught_up(metrics, id) && answered_within(metrics, id, asked.elapsed()))
@@ -105,8 +126,14 @@ async fn await_log(serving: &Serving, id: u64, deadline: &Deadline) -> Result<()
     }
 }
 
-/// Removes a member. A leader that is to be removed transfers leadership; its successor removes it when the request is
-/// repeated.
+/// Removes member `id`, and returns the new list of members.
+///
+/// A leader doesn't remove itself. It transfers leadership and returns `NotLeader`, and its successor removes it when
+/// the client retries there.
+///
+/// # Errors
+/// `Membership` if the member doesn't exist, no majority of the remaining voters answers, or the transfer fails.
+/// Otherwise, this member can't confirm that it leads, or the outcome of the change is unknown.
 pub async fn remove(
     serving: Arc<Serving>,
     id: u64,
@@ -133,10 +160,10 @@ pub async fn remove(
     Ok(members_after(&serving.raft, &response))
 }
 
-/// Why a member that could not be reached at its address can't be added.
-fn absent(id: u64, address: &str, error: &PeerRecordError) -> String {
+/// The message for an operator when the probe of the new member `id` at `address` has failed with `error`.
+fn probe_failure(id: u64, address: &str, error: &PeerRecordError) -> String {
     match error {
-        // A process answered, and has handled the call.
+        // These codes don't come from the transport, so some process has received the call and rejected it.
         PeerRecordError::Status(status)
             if !matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled) =>
         {
@@ -155,7 +182,8 @@ fn absent(id: u64, address: &str, error: &PeerRecordError) -> String {
     }
 }
 
-/// Why a learner cannot become a voter.
+/// The message for an operator when the learner `id` can't become a voter. `is_there` says whether the learner answers,
+/// and so only lags behind.
 fn unready(id: u64, is_there: bool) -> String {
     if is_there {
         format!("member {id} has not caught up yet and can't become a voter; retry later")
@@ -168,8 +196,9 @@ fn refused(why: String) -> ServiceError {
     ServiceError::Membership(why)
 }
 
-/// The metrics of a leader that has applied the first entry of its term: before that, Raft rejects changes of the
-/// membership, and a newly elected leader would fail a request that succeeds a moment later.
+/// Confirms this member's leadership, waits until it has applied the first entry of its term, and returns Raft's
+/// metrics. Raft rejects membership changes before that entry, so a newly elected leader would otherwise fail a request
+/// that succeeds a moment later.
 async fn leading(raft: &Raft, deadline: &Deadline) -> Result<RaftMetrics<TypeConfig>, ServiceError> {
     linearize(raft, deadline).await?;
     let metrics = raft.metrics().borrow_watched().clone();
@@ -180,7 +209,7 @@ async fn leading(raft: &Raft, deadline: &Deadline) -> Result<RaftMetrics<TypeCon
     }
 }
 
-/// `host:port`, and nothing that means every host.
+/// Checks that `address` is a `host:port` that other members can dial. Wildcard hosts such as `0.0.0.0` are refused.
 fn check_address(address: &str) -> Result<(), Refusal> {
     let refuse = |why: &str| {
         Err(Refusal::argument(format!(
@@ -206,8 +235,10 @@ fn check_address(address: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// What is in the log may be more than an older program knows, and would be again as soon as the last old member has gone.
-fn check_program(id: u64, feature: u32) -> Result<(), ServiceError> {
+/// Refuses a new member whose feature version, `feature`, is older than the leader's. The log may already contain
+/// commands that it can't apply. A lower version in force makes no exception, because that can rise as soon as the last
+/// old member has gone.
+fn check_version(id: u64, feature: u32) -> Result<(), ServiceError> {
     if !Features::of(feature).covers(FEATURE) {
         return Err(refused(format!(
             "member {id} runs an older version than the leader: start it with the leader's version or a \
@@ -217,6 +248,7 @@ fn check_program(id: u64, feature: u32) -> Result<(), ServiceError> {
     Ok(())
 }
 
+/// Checks that a new member's id is greater than all ids in `membership`, and that no member has its address.
 fn check_new(id: u64, address: &str, membership: &Membership) -> Result<(), ServiceError> {
     if id == 0 {
         return Err(Refusal::argument("a member id must be at least 1").into());
@@ -236,18 +268,23 @@ fn check_new(id: u64, address: &str, membership: &Membership) -> Result<(), Serv
     Ok(())
 }
 
-/// Sends heartbeats, and returns a time before them. Earlier answers don't count for a change of voters: one that relies on
-/// a member that has just failed can neither be committed nor taken back.
-async fn roll_call(raft: &Raft) -> Instant {
+/// Triggers a round of heartbeats, and returns a time just before it. A change of the voters must count only answers to
+/// messages sent after that time: a change that relies on a member that has just failed can neither be committed nor
+/// taken back.
+async fn send_heartbeats(raft: &Raft) -> Instant {
     let asked = Instant::now();
-    // It fails only if Raft has stopped, which the wait for answers reports.
+    // The trigger fails only if Raft has stopped, which the caller's wait for the answers reports.
     drop(raft.trigger().heartbeat().await);
     asked
 }
 
-/// The remaining voters must have a majority.
+/// Checks that a majority of the voters that remain without member `id` answers now. Waits at most `HELLO_LIMIT` for
+/// their answers.
+///
+/// # Errors
+/// `Membership` if `id` is the last voter, too few voters answer, or Raft has stopped.
 async fn check_majority_without(raft: &Raft, id: u64, deadline: &Deadline) -> Result<(), ServiceError> {
-    let asked = roll_call(raft).await;
+    let asked = send_heartbeats(raft).await;
     let by = deadline.at().min(Instant::now() + HELLO_LIMIT);
     let enough = |(alive, stay): (usize, usize)| stay > 0 && alive > stay / 2;
     let last = |metrics: &RaftMetrics<TypeConfig>| alive_without(metrics, id, asked).1 == 0;
@@ -271,7 +308,8 @@ async fn check_majority_without(raft: &Raft, id: u64, deadline: &Deadline) -> Re
     Ok(())
 }
 
-/// How many of the voters answer that stay when member `id` goes, and how many stay.
+/// Counts the voters other than `id`. Returns how many of them are alive, and how many there are. A voter is alive if
+/// it is this member, or has answered a message sent after `asked`.
 fn alive_without(metrics: &RaftMetrics<TypeConfig>, id: u64, asked: Instant) -> (usize, usize) {
     let stay: Vec<u64> = metrics.membership_config.voter_ids().filter(|voter| *voter != id).collect();
     let alive = stay
@@ -281,6 +319,8 @@ fn alive_without(metrics: &RaftMetrics<TypeConfig>, id: u64, asked: Instant) -> 
     (alive, stay.len())
 }
 
+/// Awaits a membership change until the deadline, and converts its errors. A timeout or a stop of Raft gives
+/// `OutcomeUnknown`, because the change may still be committed.
 async fn outcome(
     deadline: &Deadline,
     change: impl Future<
@@ -297,7 +337,7 @@ async fn outcome(
     }
 }
 
-/// The members of a membership.
+/// Lists the voters and learners of `membership` as messages of the public API, in the order of their ids.
 pub fn members(membership: &Membership) -> Vec<v1::Member> {
     let voter = |id: &u64| membership.voter_ids().any(|voter| voter == *id);
     membership
@@ -306,6 +346,7 @@ pub fn members(membership: &Membership) -> Vec<v1::Member> {
         .collect()
 }
 
+/// Lists the members after a change: from Raft's `response`, or from its metrics if the response has no membership.
 fn members_after(raft: &Raft, response: &ClientWriteResponse<TypeConfig>) -> Vec<v1::Member> {
     match &response.membership {
         Some(membership) => members(membership),
@@ -334,10 +375,10 @@ mod tests {
 
     #[test]
     fn a_new_member_knows_what_the_leader_knows() {
-        assert!(check_program(6, FEATURE).is_ok() && check_program(6, FEATURE + 1).is_ok());
-        // Versions up to 4 don't report theirs.
+        assert!(check_version(6, FEATURE).is_ok() && check_version(6, FEATURE + 1).is_ok());
+        // Feature versions up to 4 don't report their version, which then arrives as 0.
         for old in [0, 4] {
-            let refused = check_program(6, old).unwrap_err().to_string();
+            let refused = check_version(6, old).unwrap_err().to_string();
             assert!(refused.contains("member 6 runs an older version"), "{refused}");
         }
     }
@@ -367,8 +408,8 @@ mod tests {
     #[test]
     fn a_refusal_says_who_is_missing_and_who_is_somebody_else() {
         let status = |code| PeerRecordError::Status(Box::new(tonic::Status::new(code, "this is member 3")));
-        assert!(absent(4, "a:1", &status(Code::Unavailable)).starts_with("member 4 does not respond at a:1"));
-        let other = absent(4, "a:1", &status(Code::FailedPrecondition));
+        assert!(probe_failure(4, "a:1", &status(Code::Unavailable)).starts_with("member 4 does not respond at a:1"));
+        let other = probe_failure(4, "a:1", &status(Code::FailedPrecondition));
         assert_eq!(other, "the process at a:1 is not member 4 of this replica set: this is member 3");
         assert!(unready(4, false).starts_with("member 4 does not respond"));
         assert!(unready(4, true).starts_with("member 4 has not caught up"));

@@ -1,4 +1,4 @@
-//! Calls to one peer, other than those of Raft. Each has a limit in time.
+//! Calls from this member to one peer, other than Raft's own messages. Every call has a timeout.
 
 use std::future::Future;
 use std::time::Duration;
@@ -15,40 +15,43 @@ use crate::member::Member;
 use crate::transport::Route;
 use crate::trust::Showing;
 
-/// The largest request of this service.
+/// The maximum size of a request to the `Members` gRPC service.
 pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
-/// Its largest answer: a report on 10,000 tenants whose key service is down has each one's error.
+/// The maximum size of a response of the `Members` gRPC service. It must fit a report on 10,000 tenants whose key
+/// service is down, which contains an error for each tenant.
 pub const MAX_ANSWER_BYTES: usize = 16 << 20;
 
-/// Why a peer gave no answer.
+/// Why a call to a peer failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerCallError {
-    /// Its address is not known, or cannot be one.
+    /// The peer's address is unknown or invalid.
     #[error("{0}")]
     Address(String),
-    /// It cannot be reached, or does not answer in time.
+    /// The peer is unreachable or unavailable, or did not answer in time.
     #[error("{0}")]
     Silent(String),
-    /// It answered with a refusal.
+    /// The call ended with an error status other than `Unavailable`. A peer whose version lacks the call answers with
+    /// `Unimplemented`.
     #[error("{}: {}", .0.code(), .0.message())]
     Refused(Box<Status>),
 }
 
-/// The calls to one peer. Each waits for its answer at most `limit`.
+/// A client for the `Members` service of one peer. Each call waits at most `limit` for its answer.
 pub struct PeerCall {
+    /// Uses the cached connection, on which the peer's key is checked. For calls that may carry data.
     stub: MembersClient<Channel>,
-    /// For the calls that a sealed member answers too.
+    /// Uses a new connection that checks only the peer's certificate, for the calls that a sealed member answers too.
     sealed: MembersClient<Channel>,
     route: Route,
     limit: Duration,
 }
 
 impl PeerCall {
-    /// Calls from `member` to its peer `to`.
+    /// Creates a client for calls from `member` to its peer `to`. Nothing connects until the first call.
     ///
     /// # Errors
-    /// The peer's address is not known, or cannot be one.
+    /// The peer's address is unknown or invalid.
     pub fn new(member: &Member, to: u64, limit: Duration) -> Result<Self, PeerCallError> {
         let address = address(member, to)?;
         let kept = member.peer_channel(to, &address).map_err(PeerCallError::Address)?;
@@ -56,28 +59,28 @@ impl PeerCall {
         Ok(Self { stub: stub(kept), sealed, route: Route::new(member.identity(), to), limit })
     }
 
-    /// Tells that the key is disabled or being deleted.
+    /// Notifies the peer, even a sealed one, that the customer key is disabled or being deleted.
     ///
     /// # Errors
-    /// There was no answer.
+    /// The peer did not answer in time, or refused the call.
     pub async fn tell_denied(&mut self, fact: pb::DeniedFact) -> Result<(), PeerCallError> {
         let request = self.route.request(fact);
         within(self.limit, self.sealed.tell_denied(request)).await.map(drop)
     }
 
-    /// Asks under which customer keys the peer and the cluster are.
+    /// Asks the peer, even a sealed one, which customer keys its keystore and the replica set's settings name.
     ///
     /// # Errors
-    /// There was no answer.
+    /// The peer did not answer in time, or refused the call.
     pub async fn name_key(&mut self) -> Result<pb::NameKeyResponse, PeerCallError> {
         let request = self.route.request(pb::NameKeyRequest {});
         within(self.limit, self.sealed.name_key(request)).await
     }
 
-    /// Has the peer try settings against KMS.
+    /// Asks the peer to test key settings against KMS, with its own credentials and network.
     ///
     /// # Errors
-    /// There was no answer.
+    /// The peer did not answer in time, or refused the call.
     pub async fn check_kms(
         &mut self,
         request: pb::CheckKmsRequest,
@@ -86,10 +89,10 @@ impl PeerCall {
         within(self.limit, self.sealed.check_kms(request)).await
     }
 
-    /// Asks what the peer's keys are.
+    /// Asks for the state of the peer's keys.
     ///
     /// # Errors
-    /// There was no answer.
+    /// The peer did not answer in time, or refused the call.
     pub async fn report_keys(
         &mut self,
         request: pb::ReportKeysRequest,
@@ -98,10 +101,10 @@ impl PeerCall {
         within(self.limit, self.stub.report_keys(request)).await
     }
 
-    /// Asks how the tenants are on the peer.
+    /// Asks for the state of the tenants on the peer.
     ///
     /// # Errors
-    /// There was no answer, or the peer's version doesn't support the call.
+    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
     pub async fn report_tenants(
         &mut self,
         request: pb::ReportTenantsRequest,
@@ -109,19 +112,21 @@ impl PeerCall {
         within(self.limit, self.stub.report_tenants(self.route.request(request))).await
     }
 
-    /// Has the peer unwrap the key in an encoded record of a tenant. Returns what went wrong, or nothing.
+    /// Asks the peer to unwrap the key in `record`, an encoded tenant record, as a test before the record is stored.
+    /// Returns the peer's description of the problem, or an empty string on success.
     ///
     /// # Errors
-    /// There was no answer.
+    /// The peer did not answer in time, or refused the call.
     pub async fn try_tenant_key(&mut self, record: Vec<u8>) -> Result<String, PeerCallError> {
         let request = self.route.request(pb::TryTenantKeyRequest { record: record.into() });
         Ok(within(self.limit, self.stub.try_tenant_key(request)).await?.problem)
     }
 
-    /// Asks for the peer's copy of a tenant's database. The limit covers only the beginning of the stream.
+    /// Asks the peer to stream its copy of a tenant's database, to replace this member's damaged copy. The timeout
+    /// covers only the start of the stream.
     ///
     /// # Errors
-    /// There was no answer, or the peer's version doesn't support the call.
+    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
     pub async fn send_image(
         &mut self,
         request: pb::SendImageRequest,
@@ -129,10 +134,10 @@ impl PeerCall {
         within(self.limit, self.stub.send_image(self.route.request(request))).await
     }
 
-    /// Has the peer hash a database.
+    /// Asks the peer to hash a database, so that the leader can compare the members' data.
     ///
     /// # Errors
-    /// There was no answer, or the peer's version doesn't support the call.
+    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
     pub async fn hash_database(
         &mut self,
         request: pb::HashDatabaseRequest,
@@ -140,10 +145,11 @@ impl PeerCall {
         within(self.limit, self.stub.hash_database(self.route.request(request))).await
     }
 
-    /// Reports that this member is shutting down; returns whether the peer is, too.
+    /// Notifies the peer that this member is shutting down and must not become the leader. `incarnation` identifies the
+    /// run that is ending. The response says whether the peer is shutting down too.
     ///
     /// # Errors
-    /// There was no answer, or the peer's version doesn't support the call.
+    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
     pub async fn tell_stopping(&mut self, incarnation: u64) -> Result<pb::StoppingResponse, PeerCallError> {
         let request = self.route.request(pb::StoppingRequest { incarnation });
         within(self.limit, self.stub.tell_stopping(request)).await
@@ -152,25 +158,26 @@ impl PeerCall {
     /// Waits until the peer has applied the entry at `index`.
     ///
     /// # Errors
-    /// There was no answer, or the peer's version doesn't support the call.
+    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
     pub async fn await_applied(&mut self, index: u64) -> Result<(), PeerCallError> {
         let request = self.route.request(pb::AwaitAppliedRequest { index, confirm_leader: false });
         within(self.limit, self.stub.await_applied(request)).await.map(drop)
     }
 
-    /// Has a majority confirm that the peer leads. A peer of an earlier version only shows that it serves.
+    /// Asks the peer to confirm with a majority that it is the leader. A peer of an earlier version skips the
+    /// confirmation, so its answer shows only that it serves.
     ///
     /// # Errors
-    /// There was no answer, or no such majority.
+    /// The peer did not answer in time, is not the leader, or reaches no majority.
     pub async fn confirm_leader(&mut self) -> Result<(), PeerCallError> {
         let request = self.route.request(pb::AwaitAppliedRequest { index: 0, confirm_leader: true });
         within(self.limit, self.stub.await_applied(request)).await.map(drop)
     }
 
-    /// Has the peer, which should lead, run a client's command.
+    /// Forwards a client's command to the peer, which should be the leader, and returns the peer's response.
     ///
     /// # Errors
-    /// There was no answer: it may or may not have run it.
+    /// The peer did not answer in time, or refused the call. It may or may not have run the command.
     pub async fn forward(
         &mut self,
         request: pb::ForwardRequest,
@@ -179,20 +186,23 @@ impl PeerCall {
         within(self.limit, self.stub.forward(request)).await
     }
 
-    /// Has the peer do a piece of key work.
+    /// Instructs the peer to perform one key operation, such as a step of a rotation. Returns when the operation is
+    /// done, or when a long one has started.
     ///
     /// # Errors
-    /// There was no answer: it may or may not have done it, and its next report says.
+    /// The peer did not answer in time, or refused the call. Its next report of its keys shows whether it has performed
+    /// the operation.
     pub async fn do_key_work(&mut self, order: pb::KeyWorkOrder) -> Result<pb::KeyWorkResult, PeerCallError> {
         let request: Request<_> = self.route.request(order);
         within(self.limit, self.stub.do_key_work(request)).await
     }
 }
 
-/// One call of another service from `member` to its peer `to`, which must be unsealed.
+/// Makes one call of any gRPC service from `member` to its peer `to`, which must be unsealed. `send` gets the cached
+/// connection and the addressed request with `message`, and makes the call.
 ///
 /// # Errors
-/// There was no answer within `limit`.
+/// The peer's address is unknown or invalid, the peer did not answer within `limit`, or it refused the call.
 pub async fn call_peer<Q, T, F: Future<Output = Result<Response<T>, Status>>>(
     member: &Member,
     to: u64,
@@ -204,10 +214,11 @@ pub async fn call_peer<Q, T, F: Future<Output = Result<Response<T>, Status>>>(
     within(limit, send(channel, Route::new(member.identity(), to).request(message))).await
 }
 
-/// As [`call_peer`], for a call without data: the peer shows only its certificate.
+/// Like [`call_peer`], but also reaches a sealed peer. The new connection checks only the peer's certificate, so the
+/// call must not carry data.
 ///
 /// # Errors
-/// There was no answer within `limit`.
+/// The peer's address is unknown or invalid, the peer did not answer within `limit`, or it refused the call.
 pub async fn call_sealed_peer<Q, T, F: Future<Output = Result<Response<T>, Status>>>(
     member: &Member,
     to: u64,
@@ -219,10 +230,11 @@ pub async fn call_sealed_peer<Q, T, F: Future<Output = Result<Response<T>, Statu
     within(limit, send(channel, Route::new(member.identity(), to).request(message))).await
 }
 
-/// Exchanges introductions with `to` at `address`, which need not be a member yet.
+/// Sends this member's signed statement of the peer keys that it knows to member `to` at `address`, and returns that
+/// member's statement. The peer must be unsealed, but need not be in the replica set or have a known key yet.
 ///
 /// # Errors
-/// There was no answer within `limit`.
+/// The address is invalid, the peer did not answer within `limit`, or it refused the call.
 pub async fn introduce(
     member: &Member,
     to: u64,
@@ -234,30 +246,34 @@ pub async fn introduce(
     within(limit, stub.introduce(Route::new(member.identity(), to).request(introduction))).await
 }
 
+/// Creates a client of the `Members` service with the service's size limits.
 fn stub(channel: Channel) -> MembersClient<Channel> {
     MembersClient::new(channel)
         .max_decoding_message_size(MAX_ANSWER_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
+/// Looks up the address under which the replica set knows the peer `to`.
 fn address(member: &Member, to: u64) -> Result<String, PeerCallError> {
     let unknown = || PeerCallError::Address(format!("this member does not know member {to}"));
     member.peers().remove(&to).ok_or_else(unknown)
 }
 
-/// Not kept: a connection shows the keys that both ends had when it was made.
+/// Creates a connection to `to` on which the peer must prove what `showing` demands. It is not cached, because a
+/// connection proves only the keys that both ends had when it was opened.
 fn new_channel(member: &Member, to: u64, address: &str, showing: Showing) -> Result<Channel, PeerCallError> {
     lazy_channel(member.trust().dial(to, showing), member.dialled(to, address))
         .map_err(PeerCallError::Address)
 }
 
+/// Awaits `call` for at most `limit`, and classifies a failure as `Silent` or `Refused`.
 async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, PeerCallError> {
     match timeout(limit, call).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
-        // What the transport says of a peer that is away.
+        // tonic reports an unreachable peer as `Unavailable`.
         Ok(Err(status)) if status.code() == Code::Unavailable => {
             Err(PeerCallError::Silent(status.message().to_owned()))
         }

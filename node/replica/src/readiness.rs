@@ -1,6 +1,8 @@
-//! Whether a member counts towards a working majority, so that another one can be taken away.
+//! The quorum check of `/readyz`: whether this member counts towards a working majority, so that another member can be
+//! stopped, as in a rolling restart.
 //!
-//! Invariant: nothing that a member needs to get there depends on the answer.
+//! Invariant: nothing that a member needs in order to pass this check depends on the check's result. Otherwise a member
+//! that is not ready could never become ready.
 
 use std::time::Duration;
 
@@ -11,36 +13,37 @@ use crate::member::{Member, Serving};
 use crate::peer_calls::PeerCall;
 use crate::time::{Deadline, now_ms};
 
-/// How long the majority may take to answer: less than the time limit of a probe.
+/// The timeout for confirming the leader. It is shorter than the timeout of a readiness probe.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// How far a follower's data may be behind.
+/// How far a follower's data may be behind the leader's for the follower to count as caught up.
 const MAX_LAG: Duration = Duration::from_secs(10);
 
-/// Why a serving member does not count.
+/// Why a serving member does not count towards a working majority.
 #[derive(Debug, thiserror::Error)]
 pub enum NotInQuorum {
-    /// It was never added, or was removed.
+    /// The member was never added to the replica set, or was removed.
     #[error("it is not a member of the replica set (CK0066)")]
     Outsider,
-    /// It is a learner.
+    /// The member is a learner, and has no vote.
     #[error("it has no vote until `coffer member promote`")]
     Learner,
-    /// No leader is confirmed.
+    /// No leader is known, or its leadership could not be confirmed. The text says why.
     #[error("no majority confirms a leader: {0} (CK0063)")]
     NoMajority(String),
-    /// It is catching up.
+    /// The member is a follower whose data is too far behind the leader's.
     #[error("it has not caught up with the leader")]
     Behind,
-    /// It has the writes of tenants only in their backlogs.
+    /// This many databases of tenants have a backlog of writes that the member has stored but not yet applied.
     #[error("it is still applying the writes that {0} of its tenants' databases have missed")]
     TenantsBehind(usize),
 }
 
-/// Checks that this member votes, has caught up, and has a leader that a majority confirms now.
+/// Checks that this member is a voter, that a majority confirms its leader now, and, on a follower, that its data has
+/// caught up.
 ///
 /// # Errors
-/// The first of these that does not hold.
+/// The first of these conditions that does not hold.
 pub async fn check_quorum(member: &Member, serving: &Serving) -> Result<(), NotInQuorum> {
     let metrics = serving.raft.server_metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
@@ -54,7 +57,7 @@ pub async fn check_quorum(member: &Member, serving: &Serving) -> Result<(), NotI
     if leader == metrics.id {
         return linearize(&serving.raft, &Deadline::after(LIMIT)).await.map_err(no_majority);
     }
-    // Its heartbeats don't tell: a leader that has lost its majority still sends them.
+    // Receiving heartbeats proves nothing, because a leader that has lost its majority can still send them.
     PeerCall::new(member, leader, LIMIT).map_err(no_majority)?.confirm_leader().await.map_err(no_majority)?;
     let current_at_ms = member.freshness().current_at_ms(serving.engine.databases().published_index());
     if Duration::from_millis(now_ms().abs_diff(current_at_ms)) > MAX_LAG {

@@ -1,4 +1,4 @@
-//! Rejected requests.
+//! The error for a request that is rejected because of its content or the current data, with MongoDB's error code.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -11,62 +11,65 @@ use coffer_proto::internal::v1::CommandError;
 
 use crate::failed_validation;
 
-/// How the message of a duplicate key starts.
+/// The start of the message of a duplicate key error.
 const DUPLICATE: &str = "E11000 duplicate key error ";
 
-/// Limit on the characters of a value in a message: more than an e-mail address has. `keyValue` is complete.
+/// The maximum number of characters of a value in a message, enough for any e-mail address. `keyValue` in the details
+/// has the complete value.
 const MAX_SHOWN_CHARS: usize = 256;
 
-/// What the request fails at.
+/// The general cause of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalKind {
-    /// At itself: it is wrong whatever the data.
+    /// The request itself is invalid, whatever the data.
     Request,
-    /// It conflicts with the current data.
+    /// The request conflicts with the current data or state of the replica set.
     State,
-    /// At something that is not there.
+    /// The request refers to something that doesn't exist.
     NotFound,
-    /// It conflicts with something that exists.
+    /// The request would create something that already exists.
     Exists,
 }
 
-/// Why a request cannot be done, with MongoDB's error code.
+/// Why a request was rejected, with MongoDB's error code.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// What it fails at.
+    /// The general cause.
     pub kind: RefusalKind,
-    /// MongoDB's number.
+    /// MongoDB's error code.
     pub code: i32,
-    /// MongoDB's name of the number.
+    /// MongoDB's name for the code.
     pub code_name: Cow<'static, str>,
-    /// For the caller alone: it may name what they sent.
+    /// The message for the client. Don't log it, because it may contain names and values that the client sent.
     pub message: String,
-    /// MongoDB's additional error details, as a BSON document; empty for most errors. Only for the caller.
+    /// MongoDB's additional error details, as a BSON document; empty for most errors. Don't log them, because they may
+    /// contain the client's data.
     pub details: Bytes,
 }
 
 impl Refusal {
-    /// An argument outside of documents that makes no sense.
+    /// A `BadValue` refusal, for an invalid argument that is not part of a document.
     pub fn argument(message: impl Into<String>) -> Self {
         DocumentError::bad_value(message).into()
     }
 
-    /// One of MongoDB's errors that only commands have.
+    /// A refusal with any of MongoDB's codes, for the errors of commands that have no constructor of their own.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         DocumentError::new(code, message).into()
     }
 
-    /// What is not possible in the current state of the replica set.
+    /// An `IllegalOperation` refusal, for a request that is not possible in the current state of the replica set.
     pub fn not_now(message: impl Into<String>) -> Self {
         Self { kind: RefusalKind::State, ..DocumentError::illegal_operation(message).into() }
     }
 
-    /// No such database or collection.
+    /// A `NamespaceNotFound` refusal, for a database or collection that doesn't exist.
     pub fn namespace_not_found(message: impl Into<String>) -> Self {
         Self { kind: RefusalKind::NotFound, ..DocumentError::namespace_not_found(message).into() }
     }
 
-    /// What applying a command gave. The request itself was checked before, so it failed at the data.
+    /// Converts the error of an applied command. The request was validated before it was proposed, so the cause is the
+    /// data, and the kind is never `Request`. A failed validation gets a message that names the fields and rules.
     pub fn from_command(error: CommandError) -> Self {
         let CommandError { code, code_name, message, details } = error;
         let kind = match ErrorCode::of(code) {
@@ -81,8 +84,8 @@ impl Refusal {
         Self { kind, code, code_name: code_name.into(), message, details }
     }
 
-    /// For a duplicate key, MongoDB's message, from which programs parse the collection, the index and the values.
-    /// Other errors are unchanged.
+    /// Rewrites the message of a duplicate key error into MongoDB's form, from which programs parse the collection, the
+    /// index and the values. Other refusals are returned unchanged.
     #[must_use]
     pub fn in_collection(mut self, database: &str, collection: &str) -> Self {
         if self.code == ErrorCode::DuplicateKey
@@ -100,7 +103,7 @@ impl Refusal {
         self
     }
 
-    /// Whether a transaction that has failed with it can succeed when it runs again.
+    /// Whether a transaction that has failed with this refusal can succeed when it is run again.
     pub fn is_transient(&self) -> bool {
         let transient = [
             ErrorCode::LockTimeout,
@@ -113,21 +116,22 @@ impl Refusal {
         ErrorCode::is_among(self.code, &transient)
     }
 
-    /// Whether the database's tenant is locked or suspended. The records of earlier tries are then out of reach.
+    /// Whether the refusal says that the database's tenant is locked or suspended. The retry records of earlier
+    /// attempts can't be read then.
     pub fn is_lock(&self) -> bool {
         let locks =
             [ErrorCode::TenantKeyRevoked, ErrorCode::TenantKeyUnavailable, ErrorCode::TenantSuspended];
         ErrorCode::is_among(self.code, &locks)
     }
 
-    /// Whether a lock, a quota or a full disk has kept a write out of the log. Such a barrier can come and go between two
-    /// parts of a call.
+    /// Whether a tenant's lock, a quota or a full disk has kept a write out of the log. Such a barrier can appear or
+    /// disappear between two parts of a call. It is unrelated to the barriers that order writes in a sequencer.
     pub fn is_barrier(&self) -> bool {
         self.is_lock()
             || ErrorCode::is_among(self.code, &[ErrorCode::TenantQuotaExceeded, ErrorCode::OutOfDiskSpace])
     }
 
-    /// The same with `what` before the message.
+    /// Returns the refusal with `what` and a colon in front of its message.
     #[must_use]
     pub fn within(mut self, what: impl fmt::Display) -> Self {
         self.message = format!("{what}: {}", self.message);
@@ -143,7 +147,7 @@ impl From<DocumentError> for Refusal {
     }
 }
 
-/// Without the message, which may name fields.
+/// Omits the message and the details, which may contain the client's data.
 impl fmt::Debug for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Refusal")
@@ -160,12 +164,13 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Fields in the notation of MongoDB's messages.
+/// Formats a document as MongoDB does in error messages, such as `{ a: 1, b: "x" }`.
 fn show_fields(fields: &Document) -> String {
     let fields: Vec<String> = fields.iter().map(|(name, value)| format!("{name}: {}", show(value))).collect();
     format!("{{ {} }}", fields.join(", "))
 }
 
+/// Formats a value as MongoDB does in error messages, shortened to `MAX_SHOWN_CHARS` characters.
 fn show(value: &Bson) -> String {
     let short = |text: &str| match text.char_indices().nth(MAX_SHOWN_CHARS) {
         Some((end, _)) => format!("{}...", &text[..end]),

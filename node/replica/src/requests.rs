@@ -1,9 +1,12 @@
-//! Runs the requests of clients so that they can't hurt each other, or Raft.
+//! Runs client requests within limits on memory and threads, so that they can't starve each other or Raft.
 //!
 //! Invariants:
-//! - The threads that also run Raft only do [light](Weight::Light) work, which the size of a request limits.
-//! - The memory of every request is measured. One that was refused memory, or was interrupted at its deadline, fails, whatever its work has made of the error.
-//! - Those that wait for memory take at most half of the threads and of the read slots, so the others can free it.
+//! - The runtime's worker threads, which also run Raft, do only [light](Weight::Light) work, whose cost is bounded by
+//!   the size of the request.
+//! - The memory of every request is measured. A request that was refused memory, or was interrupted at its deadline,
+//!   fails even if its own code has swallowed that error.
+//! - Requests that wait for memory occupy at most half of the threads and of the read slots, so that other requests can
+//!   finish and free memory.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -17,20 +20,22 @@ use crate::gate::overloaded;
 use crate::member::Limits;
 use crate::time::Deadline;
 
-/// Heavy requests that compute at once. Each needs one of the runtime's 512 blocking threads, which Raft needs too.
+/// The maximum number of heavy requests that compute at once. Each needs one of the runtime's 512 blocking threads,
+/// which Raft needs too.
 const THREADS: usize = 64;
 
-/// What a request can cost before it reaches a thread where it may block.
+/// How much work a request can do in its own future, before it hands over to a blocking thread. This decides where the
+/// future is polled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weight {
-    /// A fraction of a millisecond, and little memory.
+    /// A fraction of a millisecond and little memory. The request runs on the runtime's worker threads.
     Light,
-    /// Anything.
+    /// Any amount. The request is polled on a thread that may block, and its memory is limited.
     Heavy,
 }
 
 impl Weight {
-    /// That of the request that this thread works for.
+    /// The weight of the request that the current thread works for; `Light` outside of a request.
     pub fn current() -> Self {
         match coffer_memory::current() {
             Some((_, Mode::Limit | Mode::Pace)) => Self::Heavy,
@@ -39,7 +44,7 @@ impl Weight {
     }
 }
 
-/// The memory and the threads of all requests. Clones share them.
+/// The memory budget and the threads that all client requests share. Clones refer to the same budget and threads.
 #[derive(Clone)]
 pub struct Requests {
     memory: Budget,
@@ -47,7 +52,8 @@ pub struct Requests {
     limits: Limits,
 }
 
-/// Ends the waiting of a request's blocking work when its future is dropped.
+/// Abandons a request's account when the request's future is dropped, so that its work on blocking threads stops
+/// instead of computing or waiting for memory for a caller that has gone.
 struct Abandon(Account);
 
 impl Drop for Abandon {
@@ -62,15 +68,17 @@ impl Requests {
         Self { memory, threads: Pool::new(THREADS), limits }
     }
 
-    /// Their budget.
+    /// The memory budget of all requests.
     pub fn memory(&self) -> &Budget {
         &self.memory
     }
 
-    /// Runs a request whose message has `bytes` bytes.
+    /// Runs `work` as a request of `consumer`, and measures its memory. `bytes` is the size of the request's message,
+    /// which counts from the start.
     ///
     /// # Errors
-    /// Those of `work`; or it needs more memory than it can get.
+    /// The error of `work`. If the request was refused memory or interrupted at its deadline, the error for that
+    /// replaces any result of `work`.
     pub async fn run<T>(
         &self,
         consumer: Consumer,
@@ -86,11 +94,11 @@ impl Requests {
         account.0.shortage().map_or(result, |shortage| Err(refusal(shortage, deadline)))
     }
 
-    /// As [`Requests::run`], for work that passes what it builds on to Raft. Other threads free that, so only what it
-    /// needs between two waits counts.
+    /// Like [`Requests::run`], for a write, which passes what it allocates on to Raft. Other threads free that memory,
+    /// so the count is reset after each poll, and only what the write needs between two waits is limited.
     ///
     /// # Errors
-    /// That it needs more memory than it can get, or was interrupted at its deadline.
+    /// The write was refused memory, or was interrupted at its deadline. The output of `work` is then discarded.
     pub async fn run_write<T>(
         &self,
         consumer: Consumer,
@@ -103,10 +111,13 @@ impl Requests {
         account.shortage().map_or(Ok(result), |shortage| Err(refusal(shortage, deadline)))
     }
 
+    /// Opens the memory account of a request. A single wait for memory lasts at most the default timeout of a call.
     fn account(&self, consumer: Consumer, deadline: &Deadline) -> Account {
         self.memory.account(consumer, deadline.at().into_std(), self.limits.default_deadline)
     }
 
+    /// Polls `work` to completion, books its allocations to `account`, and calls `after_poll` after each poll. Heavy
+    /// work takes a thread from the pool for each poll, so it holds none while it awaits something.
     async fn measure<T>(
         &self,
         account: &Account,
@@ -134,7 +145,7 @@ impl Requests {
     }
 }
 
-/// The error of a request that got no more memory or time.
+/// Converts the reason why a request got no more memory or time into the error for its client.
 pub fn refusal(shortage: Shortage, deadline: &Deadline) -> ServiceError {
     match shortage {
         Shortage::TooLarge(_) => DocumentError::from(shortage).into(),

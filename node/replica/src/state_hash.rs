@@ -1,4 +1,4 @@
-//! Hashes what a member holds, so that members can be compared.
+//! Hashes the collections of a database on this member, so that the data of different members can be compared.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,11 @@ use crate::member::Serving;
 use crate::refusal::Refusal;
 use crate::time::Deadline;
 
-/// Waits until the requested index is applied, and computes the hashes.
+/// Answers a client's `StateHash` call: waits until this member has applied `at_least_index`, and hashes the requested
+/// collection, or all collections of the database if the name is empty. `place` is held while the hashing runs.
+///
+/// # Errors
+/// The database's name is invalid, the database doesn't exist or can't be read, or the deadline passes.
 pub async fn state_hash(
     serving: Arc<Serving>,
     request: StateHashRequest,
@@ -26,6 +30,7 @@ pub async fn state_hash(
     let StateHashRequest { database, collection, at_least_index } = request;
     validate_database_name(&database)?;
     wait_applied(&serving.engine, at_least_index, deadline).await?;
+    // Stops the hashing if the call times out or its client disconnects.
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     blocking("the collections were hashed", place, deadline, move || {
@@ -42,10 +47,14 @@ pub async fn state_hash(
     .await
 }
 
-/// How long a comparison waits for the entry that the leader has chosen, which may never be written.
+/// How long a comparison waits for the log index that the leader has chosen. That entry may never be written.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Hashes a database for the leader's comparison, until this future is dropped. `None` if the database is locked or was dropped.
+/// Hashes a database for the leader's comparison of the members. It uses the state right after the entry
+/// `request.index`, or the current state if this member has passed that entry or doesn't reach it within a few seconds.
+/// There is no deadline; dropping the future cancels the hashing.
+///
+/// Returns `None` if the database can't be hashed, for example because it is locked or was dropped.
 pub async fn hash_database(serving: &Serving, request: HashDatabaseRequest) -> Option<StateHashResponse> {
     let engine = serving.engine.clone();
     let snapshot =
@@ -59,7 +68,7 @@ pub async fn hash_database(serving: &Serving, request: HashDatabaseRequest) -> O
     Some(hash_message(tokio::task::spawn_blocking(hash).await.ok()?.ok()?))
 }
 
-/// What a member says of a database that it hashed.
+/// Converts the engine's hashes into the gRPC response.
 fn hash_message(hash: StateHash) -> StateHashResponse {
     let collections = hash.collections.into_iter().map(|collection| CollectionHash {
         collection: collection.name,

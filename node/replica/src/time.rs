@@ -4,53 +4,55 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
-/// Longer than any call is let run.
+/// Replaces a timeout that is too long to represent. No call is allowed to run this long.
 const FAR: Duration = Duration::from_secs(24 * 3600);
 
 /// The deadline of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadline {
     at: Instant,
-    /// Whether the client set it.
+    /// Whether the deadline was requested, by [`Deadline::of_client`] or [`Deadline::within`], instead of being a
+    /// default of the server.
     pub from_client: bool,
 }
 
 impl Deadline {
-    /// A deadline from now; a distant one if it can't be represented.
+    /// A deadline `time` from now, or in 24 hours if that instant can't be represented.
     pub fn after(time: Duration) -> Self {
         let now = Instant::now();
         Self { at: now.checked_add(time).unwrap_or_else(|| now + FAR), from_client: false }
     }
 
-    /// A deadline from now that the client has set.
+    /// A deadline `time` from now, marked as set by the client.
     pub fn of_client(time: Duration) -> Self {
         Self { from_client: true, ..Self::after(time) }
     }
 
-    /// This one, or an earlier one after `time` from now.
+    /// Returns the earlier of this deadline and `time` from now. A deadline that was shortened is marked as set by the
+    /// client.
     #[must_use]
     pub fn within(self, time: Duration) -> Self {
         let other = Self::of_client(time);
         if other.at < self.at { other } else { self }
     }
 
-    /// The moment.
+    /// The instant at which the deadline expires.
     pub fn at(&self) -> Instant {
         self.at
     }
 
-    /// What is left.
+    /// The time until the deadline; zero once it has passed.
     pub fn left(&self) -> Duration {
         self.at.saturating_duration_since(Instant::now())
     }
 
-    /// Whether it is over.
+    /// Whether the deadline has passed.
     pub fn is_over(&self) -> bool {
         self.left().is_zero()
     }
 }
 
-/// This member's clock, milliseconds since 1970.
+/// This member's wall clock, in milliseconds since 1970. The value can jump in either direction.
 pub fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

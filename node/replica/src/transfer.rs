@@ -1,7 +1,8 @@
-//! Transfers leadership.
+//! Transfers leadership to another member.
 //!
-//! openraft's trigger doesn't report the result, and afterwards the leader rejects writes until there is an election.
-//! So the conditions are checked first (the successor responds, and has nearly everything), and the result is observed.
+//! openraft's trigger doesn't report its result, and after the trigger the leader rejects writes until there is an
+//! election. So this module first checks that the successor responds and has nearly the whole log, and afterwards
+//! watches Raft's metrics for the result.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,28 +20,32 @@ use crate::error::{LeaderHint, ServiceError};
 use crate::member::Serving;
 use crate::time::Deadline;
 
-/// Entries that the successor may lack: it waits for them, but no longer than the shortest election timeout.
+/// The most log entries that a member may lack and still count as caught up. A successor waits for the missing entries,
+/// but no longer than the shortest election timeout.
 const MAX_LAG: u64 = 64;
 
-/// The longest silence of a member that may be a successor.
+/// A member that has not answered for this long counts as unresponsive, and can't be a successor.
 const MAX_SILENCE: Duration = Duration::from_secs(2);
 
-/// How often to check whether the successor has started to shut down.
+/// How often `wait` checks its condition while Raft's metrics don't change. They don't show, for example, that the
+/// successor has started to shut down.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why leadership was not transferred.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandOverError {
-    /// This member does not lead.
+    /// This member is not the leader.
     #[error("this member is not the leader")]
     NotLeader(LeaderHint),
-    /// The member is no voter, or there is none but this one.
+    /// No transfer was attempted, because the requested member, or every other member, can't take over. The text says
+    /// why.
     #[error("{0}")]
     NoSuccessor(String),
-    /// All other voters are shutting down or have exited: nothing can be committed.
+    /// All other voters are shutting down or have exited, so nothing can be committed any more.
     #[error("all other voters are stopping")]
     AllStopping,
-    /// At the deadline there is no leader, or another one.
+    /// The transfer was started, but the successor did not become the leader in time, or another member than the
+    /// requested one was elected.
     #[error("{0}")]
     NotTaken(String),
     /// Raft has stopped.
@@ -61,8 +66,8 @@ impl From<HandOverError> for ServiceError {
     }
 }
 
-/// The members that last reported that KMS denied them access: they may be about to shut down, so none becomes the
-/// leader.
+/// The ids of the members whose last report says that KMS denied them access to the customer key. They may be about to
+/// shut down, so they should not become the leader.
 fn denied_members(engine: &Engine) -> BTreeSet<u64> {
     let records = engine.system().records(SystemKind::MemberKeys).unwrap_or_default();
     let reports =
@@ -70,38 +75,46 @@ fn denied_members(engine: &Engine) -> BTreeSet<u64> {
     reports.filter(|report| report.denial_pending).map(|report| report.member_id).collect()
 }
 
-/// Who is not to lead next.
+/// The members that should not become the next leader.
 pub struct Ineligible {
-    /// Never chosen, but one of them may be named.
+    /// Members that KMS has denied access. They are never chosen automatically, but can be requested by id.
     denied: BTreeSet<u64>,
-    /// Tracks the members that are shutting down, which can't take over.
+    /// Tracks the members that are shutting down, which can't take over even on request.
     peers: PeerMemory,
 }
 
 impl Ineligible {
-    /// As a member knows it that has these.
+    /// Collects what this member knows. The denials are read once, from the system records in `engine`. Shutdowns are
+    /// looked up in the peer records of `log` at each check.
     pub fn known(engine: &Engine, log: &LogStore) -> Self {
         Self { denied: denied_members(engine), peers: log.peer_memory().clone() }
     }
 
-    /// Whether `id` can become the leader, where `to` is the requested successor.
+    /// Whether member `id` may be the successor. If a successor `to` was requested, only that member may, and otherwise
+    /// any member that KMS has not denied. A member that is shutting down never may.
     pub fn may_lead(&self, id: u64, to: Option<u64>) -> bool {
         to.map_or(!self.denied.contains(&id), |to| to == id) && !self.peers.is_stopping(id)
     }
 }
 
-/// Answers the call: who leads now. `to` is 0 for the most up-to-date voter.
+/// Handles an operator's request to transfer leadership to member `to`, or to the most up-to-date voter if `to` is 0.
+/// Returns the id of the new leader.
+///
+/// # Errors
+/// `NotLeader` if this member doesn't lead, and `Membership` for any other [`HandOverError`].
 pub async fn transfer(serving: Arc<Serving>, to: u64, deadline: Deadline) -> Result<u64, ServiceError> {
     let to = (to != 0).then_some(to);
     let unfit = Ineligible::known(&serving.engine, &serving.log);
     Ok(hand_over(&serving.raft, to, &unfit, deadline.left()).await?)
 }
 
-/// Transfers leadership to member `to`, or to the most up-to-date voter, and waits until it leads; returns the new
-/// leader. Does nothing if `to` already leads. Takes at most `limit`, and less if there is no candidate left.
+/// Transfers leadership to member `to`, or to the most up-to-date eligible voter if `to` is `None`. Waits until another
+/// member leads, and returns its id. Does nothing if `to` is this member and already leads. Takes at most `limit`, and
+/// fails earlier if no candidate is left.
 ///
 /// # Errors
-/// This member isn't the leader, there is no suitable successor, or it did not take over in time.
+/// This member isn't the leader, there is no suitable successor, the successor did not take over in time, or Raft has
+/// stopped.
 pub async fn hand_over(
     raft: &Raft,
     to: Option<u64>,
@@ -129,9 +142,9 @@ pub async fn hand_over(
     }
     let term = metrics.current_term;
     loop {
-        let successor = await_fit(raft, to, unfit, deadline).await?;
+        let successor = await_successor(raft, to, unfit, deadline).await?;
         raft.trigger().transfer_leader(successor).await.map_err(|_| HandOverError::Stopped)?;
-        // Somebody else leads, or this member was elected again.
+        // The transfer has ended once another member leads, or this member was elected again in a later term.
         let is_over = |metrics: &RaftMetrics<TypeConfig>| {
             metrics.current_leader.is_some_and(|leader| leader != this || metrics.current_term > term)
         };
@@ -142,7 +155,7 @@ pub async fn hand_over(
             Some(leader) if leader != this => Err(HandOverError::NotTaken(format!(
                 "member {leader} was elected instead of member {successor}"
             ))),
-            // It started to shut down after it was selected: use the next one, if any.
+            // The successor began to shut down after it was selected. Try the next candidate, if any.
             None if stops() && Instant::now() < deadline => continue,
             Some(_) | None => Err(HandOverError::NotTaken(format!(
                 "member {successor} did not become the leader in time; an election follows"
@@ -151,43 +164,47 @@ pub async fn hand_over(
     }
 }
 
-/// The voters that could take over.
+/// The ids of the voters other than this member.
 fn others(metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = u64> {
     metrics.membership_config.voter_ids().filter(|id| *id != metrics.id)
 }
 
-/// The requested member, or the most up-to-date voter; `None` if it could not be elected now.
-fn fit(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Ineligible) -> Option<u64> {
+/// Selects the successor: the most up-to-date voter that is eligible, responds and has caught up. If `to` is set, only
+/// that member is considered. Returns `None` if no voter qualifies now.
+fn select_successor(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Ineligible) -> Option<u64> {
     others(metrics)
         .filter(|id| unfit.may_lead(*id, to))
         .filter(|id| answers(metrics, *id) && has_caught_up(metrics, *id))
         .max_by_key(|id| matched(metrics, *id))
 }
 
+/// On a leader, the last log index that member `id` is known to hold.
 fn matched(metrics: &RaftMetrics<TypeConfig>, id: u64) -> Option<u64> {
     let replication = metrics.replication.as_ref()?;
     replication.get(&id).copied().flatten().map(|matched| matched.index)
 }
 
-/// Whether the leader heard of a member a moment ago.
+/// On a leader, whether member `id` has answered within `MAX_SILENCE`.
 pub fn answers(metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
     answered_within(metrics, id, MAX_SILENCE)
 }
 
-/// Whether a member answered a message that the leader sent less than `time` ago.
+/// On a leader, whether member `id` has answered a message that was sent less than `time` ago.
 pub fn answered_within(metrics: &RaftMetrics<TypeConfig>, id: u64, time: Duration) -> bool {
     let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&id).copied().flatten());
     heard.is_some_and(|at| at.elapsed() < time)
 }
 
-/// Whether a member holds what this one does, a few entries aside.
+/// On a leader, whether member `id` lacks at most `MAX_LAG` entries of the log.
 pub fn has_caught_up(metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
     let last = metrics.last_log_index.unwrap_or(0);
     matched(metrics, id).is_some_and(|matched| matched + MAX_LAG >= last)
 }
 
-/// Waits for a fit successor: half of the time for getting ready, the other half is for the election.
-async fn await_fit(
+/// Waits until a voter qualifies as the successor, and returns its id. Waits at most half of the time until `deadline`,
+/// to leave the other half for the election. Fails at once if this member loses its leadership, or the requested member
+/// or all other voters are shutting down.
+async fn await_successor(
     raft: &Raft,
     to: Option<u64>,
     unfit: &Ineligible,
@@ -198,21 +215,21 @@ async fn await_fit(
     let all_stop = |metrics: &RaftMetrics<TypeConfig>| others(metrics).all(|id| unfit.peers.is_stopping(id));
     let named_stops = || to.is_some_and(|to| unfit.peers.is_stopping(to));
     let ready = wait(raft, ready_by, |metrics| {
-        !metrics.state.is_leader() || fit(metrics, to, unfit).is_some() || all_stop(metrics) || named_stops()
+        !metrics.state.is_leader() || select_successor(metrics, to, unfit).is_some() || all_stop(metrics) || named_stops()
     })
     .await?;
     let metrics = ready.unwrap_or_else(|| raft.metrics().borrow_watched().clone());
     if !metrics.state.is_leader() {
         return Err(HandOverError::NotLeader(LeaderHint::from(&metrics)));
     }
-    fit(&metrics, to, unfit).ok_or_else(|| match all_stop(&metrics) {
+    select_successor(&metrics, to, unfit).ok_or_else(|| match all_stop(&metrics) {
         true => HandOverError::AllStopping,
         false => HandOverError::NoSuccessor(why_not(to, named_stops(), |id| answers(&metrics, id))),
     })
 }
 
-/// Why leadership can't be transferred: `to`, or every other voter, could not be elected now. `stops` is the reason if
-/// `to` is shutting down.
+/// The message for an operator when there is no successor. `to` is the requested member, if any, and `stops` whether
+/// that member is shutting down. `answers` says whether a member responds to the leader.
 fn why_not(to: Option<u64>, stops: bool, answers: impl Fn(u64) -> bool) -> String {
     match to {
         Some(to) if stops => format!("member {to} is stopping and can't become the leader"),
@@ -230,7 +247,11 @@ fn why_not(to: Option<u64>, stops: bool, answers: impl Fn(u64) -> bool) -> Strin
     }
 }
 
-/// Waits until the metrics are as wanted, and looks again where they do not change; `None` at the deadline.
+/// Waits until `wanted` holds for Raft's metrics, and returns these metrics, or `None` at the deadline. `wanted` is
+/// also checked every `POLL_INTERVAL`, so it may depend on the time or on other state.
+///
+/// # Errors
+/// `Stopped` if Raft has stopped.
 pub(super) async fn wait(
     raft: &Raft,
     deadline: Instant,

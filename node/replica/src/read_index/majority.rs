@@ -1,4 +1,5 @@
-//! Asks as few voters for their votes as make a majority with the leader, and the others when those fail or are late.
+//! Checks that a majority of the voters still has this leader's vote on disk. To save messages, a round first asks only
+//! as many voters as make a majority with the leader, and asks the others if those fail or are late.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -11,31 +12,37 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::transport::StoredVotes;
 
-/// After this time without a majority, all voters are asked.
+/// If a round is undecided after this time, it asks all voters.
 const HEDGE_DELAY: Duration = Duration::from_millis(2);
 
-/// Once in so many rounds all are asked at once, to find the quickest.
+/// One round in this many asks all voters from the start, to find out which are the quickest.
 const RACE_INTERVAL: u64 = 64;
 
-/// The voters other than the leader.
+/// Asks the voters other than the leader for their stored votes, in rounds.
 pub(super) struct Majority {
-    /// Those that have confirmed the last round come first.
+    /// The voters in the order in which they are asked. Those that confirmed the leader in the last round come first.
     voters: Vec<Voter>,
+    /// The number of the current round.
     round: u64,
-    /// Kept, because postponing a timer costs far less than starting one.
+    /// Reused for all rounds, because postponing a timer costs far less than starting one.
     timer: Pin<Box<Sleep>>,
 }
 
+/// The state of the questions to one voter.
 struct Voter {
     votes: StoredVotes,
-    /// The round of its unanswered question.
+    /// The round in which the unanswered question was sent, if there is one.
     asked_in: Option<u64>,
-    /// Its answer in this round.
+    /// Whether the voter has confirmed the leader in the current round; `None` until it answers.
     follows: Option<bool>,
 }
 
 impl Voter {
-    /// Its answer to a question of this `round`. An earlier one may have been given before a read arrived.
+    /// Polls for the voter's answer to a question of `round`, and asks if necessary. Yields the leader that its stored
+    /// vote is for, or `None` if the question failed.
+    ///
+    /// An answer to a question of an earlier round is discarded, because the voter may have given it before the current
+    /// reads arrived.
     fn poll_vote(&mut self, round: u64, cx: &mut Context<'_>) -> Poll<Option<LeaderId>> {
         loop {
             let asked_in = *self.asked_in.get_or_insert(round);
@@ -54,7 +61,8 @@ impl Majority {
         Self { voters, round: 0, timer: Box::pin(sleep(HEDGE_DELAY)) }
     }
 
-    /// Whether enough of them answer within `limit` that their vote is for `leader`.
+    /// Runs one round. Returns whether enough voters to make a majority with the leader answer within `limit` that
+    /// their stored vote is for `leader`.
     pub(super) async fn follows(&mut self, leader: LeaderId, limit: Duration) -> bool {
         self.round += 1;
         self.voters.sort_by_key(|voter| voter.follows != Some(true));
@@ -68,6 +76,7 @@ impl Majority {
                 if let Poll::Ready(follows) = self.poll_voters(leader, asks_all, cx) {
                     return Poll::Ready(follows);
                 }
+                // The timer fires first after `HEDGE_DELAY`, to ask all voters, and then at `limit`, to give up.
                 ready!(self.timer.as_mut().poll(cx));
                 if std::mem::replace(&mut is_late, true) {
                     return Poll::Ready(false);
@@ -78,7 +87,10 @@ impl Majority {
         .await
     }
 
+    /// Polls the voters in order: all of them if `asks_all`, and otherwise only as many as could complete a majority.
+    /// Yields `true` once a majority has confirmed `leader`, and `false` once that has become impossible.
     fn poll_voters(&mut self, leader: LeaderId, asks_all: bool, cx: &mut Context<'_>) -> Poll<bool> {
+        // The leader's own vote completes the majority.
         let needed = self.voters.len().div_ceil(2);
         let mut following = 0;
         let mut awaited = 0;
@@ -114,7 +126,7 @@ mod tests {
     const LEADER: LeaderId = LeaderId { term: 3, voted_for: 1 };
     const SUCCESSOR: LeaderId = LeaderId { term: 4, voted_for: 2 };
 
-    /// A voter that looks at its vote when it is asked, and whose answer then travels for some time.
+    /// A simulated voter. It reads its vote when it is asked, and its answer arrives `delay_ms` later.
     struct Remote {
         vote: Option<LeaderId>,
         delay_ms: u64,
@@ -139,7 +151,7 @@ mod tests {
         (Majority::new(votes.into_iter()), remotes)
     }
 
-    /// Its result, and the milliseconds that it took.
+    /// Runs one round, and returns its result and the milliseconds that it took.
     async fn round(majority: &mut Majority) -> (bool, u128) {
         let began = Instant::now();
         (majority.follows(LEADER, LIMIT).await, began.elapsed().as_millis())

@@ -1,11 +1,12 @@
-//! The index that a linearizable read must see (Raft dissertation, section 6.4), found without a round of heartbeats.
+//! Finds the log index that a linearizable read must see (Raft dissertation, section 6.4), without a round of
+//! heartbeats.
 //!
-//! A member stores its vote before it grants it. So if a majority still has this leader's vote on disk after a read has arrived,
-//! no later leader had been elected by then. That needs no clock, no turn of a follower's Raft, and no more followers than make a
-//! majority.
+//! A member stores its vote before it grants it. So if a majority still has this leader's vote on disk after a read has
+//! arrived, no later leader had been elected by then. This check needs no clock, doesn't wait for the Raft task of any
+//! follower, and asks no more followers than make a majority.
 //!
-//! Invariant: a read gets the result of a round that began after it arrived. Whatever is in doubt is left to openraft, which also
-//! gives the errors.
+//! Invariant: a read gets the result of a round that began after the read arrived. If a round can't confirm the leader,
+//! the read falls back on openraft's own check, which also produces the errors.
 
 mod majority;
 
@@ -22,23 +23,26 @@ use crate::leadership::read_raft_state;
 use crate::member::Member;
 use crate::transport::stored_votes;
 
-/// More than the reads that a member admits by default; further ones wait.
+/// The capacity of the queue of reads, and the most reads that share one round. Further reads wait for room.
 const MOST_QUEUED: usize = 1024;
 
+/// Sends a waiting read its index, or `None` if the round did not confirm this leader.
 type Waiting = oneshot::Sender<Option<u64>>;
 
-/// Reads that wait for a round.
+/// The handle to the task that confirms this member's leadership for reads. Reads that wait together share one round.
 pub(crate) struct ReadIndex(mpsc::Sender<Waiting>);
 
 impl ReadIndex {
-    /// Starts its task, which ends with it.
+    /// Spawns the task, which ends when the returned handle is dropped.
     pub(crate) fn start(member: Arc<Member>, raft: Raft, log: LogStore) -> Self {
         let (sender, receiver) = mpsc::channel(MOST_QUEUED);
         tokio::spawn(Rounds { member, raft, log, known: None, majority: None }.serve(receiver));
         Self(sender)
     }
 
-    /// The last index that was committed when this was called, or a later one; `None` if no majority confirms this leader soon.
+    /// Returns the index that a linearizable read must wait for: the commit index at the time of this call, or a later
+    /// one. Returns `None` if this member is not an established leader, or no majority confirms it within one heartbeat
+    /// interval.
     pub(crate) async fn get(&self) -> Option<u64> {
         let (waiting, index) = oneshot::channel();
         self.0.send(waiting).await.ok()?;
@@ -46,17 +50,19 @@ impl ReadIndex {
     }
 }
 
-/// What the Raft of a leader knew at one moment.
+/// The parts of a leader's Raft state that a round needs, taken at one moment.
 #[derive(Clone)]
 struct Leadership {
     leader: LeaderId,
-    /// An entry of its own term, and so behind all that earlier leaders committed.
+    /// The last committed entry. It is of the leader's own term, so it follows all that earlier leaders committed.
     committed: LogId,
     membership: Arc<StoredMembership>,
 }
 
 impl Leadership {
-    /// `None` also while the voters change.
+    /// Extracts the leadership from Raft's state. Returns `None` unless this member is the leader, is a voter, and has
+    /// committed an entry of its term. Also returns `None` during a change of the voters (joint consensus), which would
+    /// need two majorities.
     fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
         let leader = state.vote_ref().leader_id;
         let committed = *state.local_committed()?;
@@ -71,27 +77,33 @@ impl Leadership {
     }
 }
 
+/// The state of the task that runs the rounds of confirmation.
 struct Rounds {
     member: Arc<Member>,
     raft: Raft,
     log: LogStore,
+    /// The cached result of the last query of Raft's state.
     known: Option<Leadership>,
-    /// With the entry of the membership that it was made for.
+    /// The streams to the other voters, with the log id of the membership for which they were created.
     majority: Option<(Option<LogId>, Majority)>,
 }
 
 impl Rounds {
+    /// Takes all waiting reads, runs one round for them, and repeats until the queue is closed. Reads that arrive
+    /// during a round wait for the next round.
     async fn serve(mut self, mut queue: mpsc::Receiver<Waiting>) {
         let mut reads = Vec::new();
         while queue.recv_many(&mut reads, MOST_QUEUED).await > 0 {
             let index = self.run().await;
             for read in reads.drain(..) {
-                // Its client may have left.
+                // The read may have timed out or been cancelled.
                 let _ = read.send(index);
             }
         }
     }
 
+    /// Runs one round. Returns the commit index from the start of the round if a majority confirms this leader, and
+    /// otherwise `None`.
     async fn run(&mut self) -> Option<u64> {
         let Leadership { leader, committed, membership } = self.leadership().await?;
         self.majority.take_if(|(made_for, _)| made_for != membership.log_id());
@@ -105,9 +117,11 @@ impl Rounds {
         majority.follows(leader, limit).await.then_some(committed.index)
     }
 
-    /// `None` unless this member's own vote is still for itself.
+    /// Returns this member's current leadership. Returns `None` if it is not an established leader, or its own stored
+    /// vote is no longer for that leadership.
     async fn leadership(&mut self) -> Option<Leadership> {
-        // Without a later entry, neither the commit index nor the membership has changed.
+        // Avoid a query of Raft's task if the cached committed entry is still the last in the log. Without a later
+        // entry, neither the commit index nor the membership can have changed.
         if self.known.as_ref().is_none_or(|known| Some(known.committed) != self.log.last_log_id()) {
             self.known = read_raft_state(&self.member, &self.raft, Leadership::of).await.flatten();
         }

@@ -1,11 +1,12 @@
 //! Runs the background work for thousands of databases and tenants so that it reaches every one of them.
 //!
-//! Each [kind of work](WorkKind) has a queue of its own, so that a long comparison delays no expiry. Within a queue, targets
-//! take turns in the order in which they became due. A target with more work than fits into one turn goes to the back.
+//! Each [kind of work](WorkKind) has a queue of its own, so that a long comparison delays no expiry. Within a queue,
+//! the targets (databases or tenants) take turns in the order in which they became due. A target with more work than
+//! fits into one turn goes to the back.
 //!
 //! Invariants:
-//! - A target is never worked on twice at a time.
-//! - A target counts as waiting from when it was first listed until its work is done, also through failures.
+//! - Within one kind of work, a target never has two turns at the same time.
+//! - A target counts as waiting from when it was first listed until its work is done. Failures don't reset that time.
 
 mod rounds;
 
@@ -21,12 +22,12 @@ use tokio::time::Instant;
 
 pub use self::rounds::Rounds;
 
-/// A kind of background work.
+/// A kind of background work. Each kind has its own queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WorkKind {
     /// The leader deletes expired documents.
     Expiry,
-    /// The leader deletes the events that are beyond their retention.
+    /// The leader deletes change stream events that are beyond their retention.
     Trimming,
     /// The leader compares the members' hashes of a database.
     Comparison,
@@ -39,11 +40,11 @@ pub enum WorkKind {
 }
 
 impl WorkKind {
-    /// Every kind.
+    /// All kinds of work.
     pub const ALL: [Self; 6] =
         [Self::Expiry, Self::Trimming, Self::Comparison, Self::Scrub, Self::Rewrap, Self::Recheck];
 
-    /// The name in metrics and alerts.
+    /// The name of this kind of work in metrics and alerts.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Expiry => "expiry",
@@ -55,7 +56,7 @@ impl WorkKind {
         }
     }
 
-    /// How long a target may wait before somebody should be told.
+    /// How long a target may wait for this kind of work before an alert is due.
     pub const fn alert_after(self) -> Duration {
         match self {
             Self::Expiry | Self::Trimming => Duration::from_mins(15),
@@ -64,8 +65,8 @@ impl WorkKind {
         }
     }
 
-    /// How many targets are worked on at a time. Those with many mostly wait for commits and key services; the others read
-    /// whole databases.
+    /// How many targets are worked on at a time. The kinds that mostly wait for commits or key services run many at
+    /// once. The kinds that read whole databases run one.
     const fn concurrency(self) -> usize {
         match self {
             Self::Expiry | Self::Trimming | Self::Rewrap | Self::Recheck => 16,
@@ -76,29 +77,32 @@ impl WorkKind {
 
 /// How a target's turn has ended.
 pub enum Turn<R> {
-    /// Nothing is left to do.
+    /// The target's work is complete.
     Done,
-    /// This rest is for its next turn.
+    /// Work remains. The target goes to the back of the queue, and its next turn gets this value.
     More(R),
-    /// The target gets another turn if the next listing has it again.
+    /// The turn failed. The target starts over if the next listing contains it again, and is forgotten otherwise.
     Failed,
 }
 
-/// The background work of one member.
+/// Runs the background work of one member, and tracks how overdue each kind of work is.
 #[derive(Default)]
 pub struct Scheduler {
-    /// For each kind, since when its most overdue target waits.
+    /// For each kind of work with unfinished targets, when the oldest of them was first listed.
     oldest: Mutex<BTreeMap<WorkKind, Instant>>,
 }
 
 impl Scheduler {
-    /// How long the most overdue target of this kind has waited.
+    /// How long the oldest unfinished target of `kind` has waited; zero if there is none.
     pub fn overdue(&self, kind: WorkKind) -> Duration {
         self.oldest.lock().get(&kind).map_or(Duration::ZERO, Instant::elapsed)
     }
 
-    /// Runs one kind of work until it is dropped. `list` waits for its next time, and returns the targets that are due. `work`
-    /// takes one turn, with the rest from the previous one, or with the default at first.
+    /// Runs one kind of work until the returned future is dropped.
+    ///
+    /// `list` is called in a loop: it should sleep until the next check, and then return the targets that are due.
+    /// `work` runs one turn for a target. Its second argument is the value from the target's previous [`Turn::More`],
+    /// or `R::default()` in the first turn.
     pub async fn run<T: Ord + Copy, R: Default, L: Future<Output = Vec<T>>, W: Future<Output = Turn<R>>>(
         &self,
         kind: WorkKind,
@@ -126,13 +130,17 @@ impl Scheduler {
     }
 }
 
-/// The targets of one kind of work that are not done.
+/// The unfinished targets of one kind of work.
 struct Queue<'a, T, R> {
     scheduler: &'a Scheduler,
     kind: WorkKind,
+    /// When each unfinished target was first listed, whether it now waits, runs or has failed.
     since: BTreeMap<T, Instant>,
+    /// The entries of `since`, oldest first.
     by_age: BTreeSet<(Instant, T)>,
+    /// The targets that wait for a turn, each with the value to pass to that turn.
     turns: VecDeque<(T, R)>,
+    /// The targets whose turn has failed since the last listing.
     failed: BTreeSet<T>,
 }
 
@@ -148,6 +156,8 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
         }
     }
 
+    /// Takes in a listing: queues the targets in `due` that are new or have failed. Targets that already wait or run
+    /// are left alone.
     fn add(&mut self, due: Vec<T>) {
         let now = Instant::now();
         for target in due {
@@ -160,11 +170,13 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
                 self.turns.push_back((target, R::default()));
             }
         }
+        // The failed targets that were not listed again no longer need the work.
         for target in std::mem::take(&mut self.failed) {
             self.end_turn(target, Turn::Done);
         }
     }
 
+    /// Forgets `target`, queues it again or marks it as failed, depending on how its turn has ended.
     fn end_turn(&mut self, target: T, turn: Turn<R>) {
         match turn {
             Turn::Done => {
@@ -177,6 +189,7 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
         }
     }
 
+    /// Updates the time that [`Scheduler::overdue`] measures from.
     fn publish(&self) {
         let mut oldest = self.scheduler.oldest.lock();
         match self.by_age.first() {
@@ -186,7 +199,8 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
     }
 }
 
-/// A leader's work ends with its term, and is not overdue on that member any more.
+/// Clears the overdue time. The work of a leader is dropped when its term ends, and must not stay overdue on that
+/// member.
 impl<T, R> Drop for Queue<'_, T, R> {
     fn drop(&mut self) {
         self.scheduler.oldest.lock().remove(&self.kind);

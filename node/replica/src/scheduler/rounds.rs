@@ -1,4 +1,4 @@
-//! Spreads work that every target needs once in a while evenly over that time.
+//! Spreads periodic work evenly over its period, so that the targets don't all become due at once.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::time::Duration;
@@ -6,13 +6,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Gives each target a place on a circle, around which a hand moves once in each round.
+/// Decides when each target of periodic work is due. A hash gives each target a position on a circle, like a clock
+/// face. A hand goes around the circle once per round, and a target is due when the hand passes it.
 ///
-/// The places are drawn anew for each process and each term. So nothing needs to be stored, and frequent restarts don't leave
-/// out the same targets every time, as a pass from the first to the last would.
+/// Each instance, and so each process and each term, uses a new random hash. Nothing needs to be stored, and frequent
+/// restarts don't skip the same targets every time, as a pass from the first to the last target would.
 pub struct Rounds {
+    /// Hashes a target to its position.
     places: RandomState,
-    /// Where the hand is, of 2^64 places, and since when.
+    /// The position of the hand, out of 2^64, and the time at which it was last moved.
     hand: Mutex<(u64, Instant)>,
 }
 
@@ -22,12 +24,13 @@ impl Rounds {
         Self { places: RandomState::new(), hand: Mutex::new((0, Instant::now())) }
     }
 
-    /// The `targets` that the hand has passed since the last call, if it takes the time `round` for the whole circle.
+    /// Moves the hand by the time since the last call, where a whole circle takes the time `round`. Returns those
+    /// `targets` that the hand has passed.
     pub fn due<T: Hash>(&self, round: Duration, mut targets: Vec<T>) -> Vec<T> {
         let mut hand = self.hand.lock();
         let (from, since) = *hand;
         let now = Instant::now();
-        // The cast saturates after a whole round.
+        // The cast saturates, so all targets are due after a pause of a whole round or more.
         let distance = ((now - since).div_duration_f64(round) * u64::MAX as f64) as u64;
         *hand = (from.wrapping_add(distance), now);
         targets.retain(|target| self.places.hash_one(target).wrapping_sub(from) < distance);
