@@ -110,6 +110,7 @@ impl Appender {
             }
             _ => {
                 stored.run_offset = self.writer.begin_frame()?;
+                assert!(stored.run_offset != 0, "no run starts at offset 0, which marks a continued run");
                 stored.run_offset
             }
         };

@@ -74,6 +74,12 @@ impl SharedLog {
         state.durability.synced(mark);
         let flushed_end = end(state.durability.flushed());
         state.recent.shrink(flushed_end);
+        let first_unflushed = flushed_end.max(state.first);
+        assert!(
+            first_unflushed >= end(state.last)
+                || state.recent.first().is_some_and(|cached| cached <= first_unflushed),
+            "an entry stays in memory until it is on stable storage"
+        );
         if let Some((_, vote)) = state.confirmed.take_if(|(sequence, _)| *sequence <= mark) {
             state.vote = Some(vote);
         }
@@ -83,7 +89,9 @@ impl SharedLog {
     /// Publishes the flushed position to the tasks that wait for it. The caller holds the lock of `state`, so that an
     /// outdated position cannot overwrite the lower one that a truncation has published.
     pub(super) fn publish_flushed(&self, state: &KnownLog) {
-        self.flushed_end.send_replace(end(state.durability.flushed()));
+        let flushed_end = end(state.durability.flushed());
+        assert!(flushed_end <= end(state.last), "the flushed position never lies beyond the end of the log");
+        self.flushed_end.send_replace(flushed_end);
     }
 
     /// Lists the segments without entries, except `newest`, for deletion. Returns whether any segment waits to be

@@ -382,6 +382,10 @@ impl LogStore {
         if start < end && entries.first().is_none_or(|first| first.log_id.index != start) {
             return Err(lacks(start));
         }
+        assert!(
+            entries.last().is_none_or(|last| last.log_id.index - start == entries.len() as u64 - 1),
+            "a read of the log returns consecutive entries"
+        );
         Ok(entries)
     }
 

@@ -93,6 +93,10 @@ impl<'a> Batch<'a> {
     /// needed for a backlog, whose database is locked or belongs to a copy that is not live yet. The batch must not be
     /// used for any other database.
     pub fn use_instance(&mut self, instance: &Arc<DatabaseInstance>) {
+        assert!(
+            self.unwritten.iter().all(|known| Arc::ptr_eq(&known.state.instance, instance)),
+            "the batch of a backlog writes to only one instance"
+        );
         if self.unwritten.is_empty() {
             self.unwritten.push(Unwritten { state: State::written(instance.clone()), through: None });
         }
@@ -140,6 +144,10 @@ impl<'a> Batch<'a> {
         let Some(Unwritten { state, through }) = self.unwritten.last_mut() else {
             unreachable!("state_before selects a database before changes are added")
         };
+        assert!(
+            through.as_ref().is_none_or(|last| last.index <= log_id.index),
+            "changes are added to a database in the order of the log"
+        );
         add_index_to_results(&mut changes, &state.instance, log_id.index)?;
         self.touched.add(state.instance.id(), events.as_ref().map(|(_, events)| events));
         // Stored insert events may refer to documents instead of copying them. Preserve those that this entry changes.
@@ -199,6 +207,7 @@ impl<'a> Batch<'a> {
         log_id: LogId,
         membership: Option<StoredMembership>,
     ) -> Result<(), StorageError> {
+        assert!(self.tick.is_none(), "a tick of the cluster clock is written with its own entry");
         self.write()?;
         self.streams.announce(log_id.index, std::mem::take(&mut self.touched));
         self.databases.publish(Some(log_id), membership, &self.unpublished);

@@ -175,7 +175,8 @@ pub fn drop(
         };
         batch.touched.add_drop(&action.name, id, collections, is_recorded);
         batch.write()?;
-        databases.admin()?.flush()?;
+        let flushed_end = databases.admin()?.flush()?;
+        assert!(flushed_end > log_id.index, "a drop is durable in the admin database before its key is destroyed");
         databases.note_name_change(log_id.index);
         databases.map_mut().remove_name(&action.name);
         databases.end_database(id, log_id)?;

@@ -96,6 +96,10 @@ impl Applier {
                 entries.peek().is_none_or(|(next, _)| next.log_id.index > entry.log_id.index),
                 "entries are applied in the order of their indexes"
             );
+            assert!(
+                entry.can_join() || waiting.is_empty(),
+                "an entry that cannot join a group is applied after all earlier ones are published"
+            );
             let joins_next = entry.can_join() && entries.peek().is_some_and(|(next, _)| next.can_join());
             let log_id = entry.log_id;
             let mut membership = None;
@@ -117,6 +121,7 @@ impl Applier {
                 waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));
             }
         }
+        assert!(waiting.is_empty(), "every applied entry is published, and its caller gets the result");
         Ok(())
     }
 }

@@ -214,7 +214,8 @@ fn put_under_tenant_key(
         batch.add(Changes::default(), events, log_id)?;
     }
     batch.write()?;
-    instance.flush()?;
+    let flushed_end = instance.flush()?;
+    assert!(flushed_end > log_id.index, "a conversion is in the database's files before the keystore records it");
     // Source snapshots for copies to other members still have the database in its unconverted form.
     databases.source_snapshots().remove_with_lock_held(|name| name.database == slot.id())?;
     databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
