@@ -1,4 +1,4 @@
-//! Validates appends from a leader.
+//! Validates the append requests that a follower receives, before openraft gets them.
 //!
 //! openraft trusts its callers: entries with a gap, or with an impossible term, would cause a panic or an inconsistent
 //! log.
@@ -6,60 +6,62 @@
 use coffer_storage::raft::{TypeConfig, Vote};
 use openraft::raft::AppendEntriesRequest;
 
-/// What is wrong with an append.
+/// Why no correct leader can have sent an append request.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendFault {
-    /// Only an elected leader appends.
+    /// The request's vote is not committed, so its sender has not won an election.
     #[error("the request has no vote of an elected leader")]
     NotElected,
-    /// The leader is not the one who calls.
+    /// The request's vote names a leader other than the caller.
     #[error("member {from} sent an append for leader {leader}")]
     OtherLeader {
-        /// Who called.
+        /// The calling member.
         from: u64,
-        /// Whose vote the request has.
+        /// The leader that the vote names.
         leader: u64,
     },
-    /// A stream belongs to one term of one leader.
+    /// The request's vote differs from the first vote on the stream. A stream belongs to one term of one leader.
     #[error("the vote changed within one stream")]
     VoteChanged,
-    /// Entries do not follow each other.
+    /// An entry's index does not directly follow the previous entry's, or that of `prev_log_id`.
     #[error("expected the entry at index {expected}, got {found}")]
     Gap {
-        /// The index that follows.
+        /// The index that the entry should have.
         expected: u64,
-        /// The index that came.
+        /// The index that the entry has.
         found: u64,
     },
-    /// Terms go back, or beyond the leader's.
+    /// An entry's term is lower than the previous entry's, or higher than the leader's.
     #[error("the entry at index {index} has the impossible term {term}: the leader's term is {leader_term}")]
     Term {
         /// The entry's index.
         index: u64,
-        /// Its term.
+        /// The entry's term.
         term: u64,
         /// The leader's term.
         leader_term: u64,
     },
 }
 
-/// Checks the requests of one stream.
+/// Validates the requests of one append stream.
 #[derive(Debug)]
 pub struct AppendCheck {
+    /// The member that opened the stream.
     from: u64,
+    /// The vote of the stream's first request, which all later requests must repeat.
     vote: Option<Vote>,
 }
 
 impl AppendCheck {
-    /// A check of a stream from member `from`.
+    /// Creates the validator for a stream that member `from` has opened.
     pub fn new(from: u64) -> Self {
         Self { from, vote: None }
     }
 
-    /// Checks the next request of the stream.
+    /// Validates the next request of the stream.
     ///
     /// # Errors
-    /// No leader can have sent it in this stream.
+    /// No correct leader can have sent the request on this stream. The `AppendFault` says why.
     pub fn check(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), AppendFault> {
         let vote = request.vote;
         if !vote.committed {
@@ -73,6 +75,7 @@ impl AppendCheck {
             return Err(AppendFault::VoteChanged);
         }
         let leader_term = vote.leader_id.term;
+        // Without `prev_log_id`, the entries begin at the start of the log.
         let (mut expected, mut least_term) =
             request.prev_log_id.map_or((0, 0), |prev| (prev.index.saturating_add(1), *prev.leader_id));
         for entry in &request.entries {
@@ -104,6 +107,7 @@ mod tests {
         log_id_from_pb(&pb::RecordLogId { term, index })
     }
 
+    /// Builds a request. `vote` is (term, member, committed), and log ids are (term, index).
     fn request(
         vote: (u64, u64, bool),
         prev: Option<(u64, u64)>,

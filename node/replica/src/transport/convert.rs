@@ -1,4 +1,7 @@
-//! Between openraft's requests and answers and the messages of `coffer.internal.v1`.
+//! Converts between openraft's requests and responses and the protobuf messages of `coffer.internal.v1`.
+//!
+//! A `stamp` parameter is the sender's report of its own state, such as its incarnation and stored vote. The receiver
+//! records the stamp for the rollback check at the sender's next start.
 
 use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::wire::{
@@ -10,7 +13,7 @@ use openraft::raft::{
     VoteResponse,
 };
 
-/// To the message; `stamp` is what this member says of itself.
+/// Encodes an append request, with the leader's `stamp`. The field `needs` is left for the caller to set.
 pub fn append_to_pb(request: &AppendEntriesRequest<TypeConfig>, stamp: pb::PeerStamp) -> pb::AppendRequest {
     pb::AppendRequest {
         vote: Some(vote_to_pb(&request.vote)),
@@ -22,10 +25,10 @@ pub fn append_to_pb(request: &AppendEntriesRequest<TypeConfig>, stamp: pb::PeerS
     }
 }
 
-/// From the message.
+/// Decodes an append request for openraft, without the fields `stamp` and `needs`.
 ///
 /// # Errors
-/// The vote is not there, or an entry is not one.
+/// The vote is missing, or an entry can't be decoded.
 pub fn append_from_pb(request: pb::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, WireError> {
     let vote = required_vote("append request", request.vote.as_ref())?;
     let entries = request.entries.into_iter().map(decode_entry).collect::<Result<_, _>>()?;
@@ -37,7 +40,8 @@ pub fn append_from_pb(request: pb::AppendRequest) -> Result<AppendEntriesRequest
     })
 }
 
-/// To the message.
+/// Encodes the result of an append, with the follower's `stamp`. The field `is_short_of_space` is left for the caller
+/// to set.
 pub fn append_result_to_pb(
     result: &StreamAppendResult<TypeConfig>,
     stamp: pb::PeerStamp,
@@ -51,10 +55,10 @@ pub fn append_result_to_pb(
     pb::AppendResponse { result: Some(answer), stamp: Some(stamp), is_short_of_space: false }
 }
 
-/// From the message.
+/// Decodes the result of an append for openraft: the matched log id, a conflict, or a higher vote.
 ///
 /// # Errors
-/// There is no result in it.
+/// The response has no result.
 pub fn append_result_from_pb(
     response: &pb::AppendResponse,
 ) -> Result<StreamAppendResult<TypeConfig>, WireError> {
@@ -67,7 +71,7 @@ pub fn append_result_from_pb(
     }
 }
 
-/// To the message.
+/// Encodes a vote or pre-vote request, with the candidate's `stamp`.
 pub fn vote_request_to_pb(request: &VoteRequest<TypeConfig>, stamp: pb::PeerStamp) -> pb::VoteRequest {
     pb::VoteRequest {
         vote: Some(vote_to_pb(&request.vote)),
@@ -77,10 +81,10 @@ pub fn vote_request_to_pb(request: &VoteRequest<TypeConfig>, stamp: pb::PeerStam
     }
 }
 
-/// From the message.
+/// Decodes a vote or pre-vote request for openraft.
 ///
 /// # Errors
-/// The vote is not there.
+/// The request has no vote.
 pub fn vote_request_from_pb(request: &pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, WireError> {
     let vote = required_vote("vote request", request.vote.as_ref())?;
     Ok(VoteRequest {
@@ -90,7 +94,7 @@ pub fn vote_request_from_pb(request: &pb::VoteRequest) -> Result<VoteRequest<Typ
     })
 }
 
-/// To the message.
+/// Encodes the response to a vote or pre-vote request, with the voter's `stamp`.
 pub fn vote_response_to_pb(response: &VoteResponse<TypeConfig>, stamp: pb::PeerStamp) -> pb::VoteResponse {
     pb::VoteResponse {
         vote: Some(vote_to_pb(&response.vote)),
@@ -100,10 +104,10 @@ pub fn vote_response_to_pb(response: &VoteResponse<TypeConfig>, stamp: pb::PeerS
     }
 }
 
-/// From the message.
+/// Decodes the response to a vote or pre-vote request for openraft.
 ///
 /// # Errors
-/// The vote is not there.
+/// The response has no vote.
 pub fn vote_response_from_pb(response: &pb::VoteResponse) -> Result<VoteResponse<TypeConfig>, WireError> {
     let vote = required_vote("vote response", response.vote.as_ref())?;
     Ok(VoteResponse {
@@ -113,7 +117,7 @@ pub fn vote_response_from_pb(response: &pb::VoteResponse) -> Result<VoteResponse
     })
 }
 
-/// To the message.
+/// Encodes a request to transfer leadership.
 pub fn transfer_to_pb(request: &TransferLeaderRequest<TypeConfig>) -> pb::TransferLeaderRequest {
     pb::TransferLeaderRequest {
         from_leader: Some(vote_to_pb(request.from_leader())),
@@ -122,10 +126,10 @@ pub fn transfer_to_pb(request: &TransferLeaderRequest<TypeConfig>) -> pb::Transf
     }
 }
 
-/// From the message.
+/// Decodes a request to transfer leadership for openraft.
 ///
 /// # Errors
-/// The vote is not there.
+/// The request lacks the current leader's vote.
 pub fn transfer_from_pb(
     request: &pb::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, WireError> {
@@ -133,15 +137,15 @@ pub fn transfer_from_pb(
     Ok(TransferLeaderRequest::new(from, request.to, request.last_log_id.as_ref().map(log_id_from_pb)))
 }
 
-/// The vote of a message.
+/// Decodes a vote that a message must contain. `what` names the message in the error.
 ///
 /// # Errors
-/// It is not there.
+/// `vote` is `None`.
 pub fn required_vote(what: &'static str, vote: Option<&pb::RecordVote>) -> Result<Vote, WireError> {
     vote.map(vote_from_pb).ok_or(WireError::Missing { what, field: "vote" })
 }
 
-/// The last log id of a request: of its last entry, or what it appends to.
+/// Returns the log id of the request's last entry, or `prev_log_id` if the request has no entries.
 pub fn last_log_id(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     request.entries.last().map_or(request.prev_log_id, |entry| Some(entry.log_id))
 }

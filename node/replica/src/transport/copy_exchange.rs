@@ -1,6 +1,8 @@
-//! The leader's side of the stream that carries a copy.
+//! The leader's side of the gRPC stream that carries a copy of the databases to a peer. A copy is a sequence of steps,
+//! which the peer carries out and answers in order.
 //!
-//! About half a second's worth of steps is in transit. That keeps any link busy, and an interruption loses little.
+//! A window limits the bytes of unanswered steps, and adapts so that about half a second's worth is in transit. That
+//! keeps a fast link busy, and on a slow link an interruption loses little.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,32 +24,40 @@ use super::route::Route;
 /// The window grows while steps are answered sooner than this, and shrinks otherwise.
 const TARGET_DELAY: Duration = Duration::from_millis(500);
 
-/// The bounds of the bytes in transit.
+/// The smallest window in bytes, and the window of a new stream.
 const MIN_WINDOW: usize = 384 << 10;
+/// The largest window in bytes.
 const MAX_WINDOW: usize = 16 << 20;
 
-/// The most steps in transit. HTTP/2 closes a connection on which too many short frames wait.
+/// The limit on unanswered steps, however small they are. The HTTP/2 library closes a connection on which too many
+/// short frames are queued.
 const MAX_STEPS: usize = 128;
 
-/// A large step gets as much more time as it takes at this many bytes a second.
+/// The lowest expected speed of a link, in bytes per second. The timeout for a step is extended by the time that the
+/// step takes at this speed.
 const SLOWEST_LINK: u64 = 32 << 10;
 
-/// An open stream of steps.
+/// An open `Copy` stream to a peer, with flow control and timeouts.
 pub(super) struct CopyExchange {
-    /// Limited by the window.
+    /// The channel to gRPC. It can be unbounded because the window limits what is sent.
     steps: mpsc::UnboundedSender<CopyStep>,
     answers: Streaming<CopyAnswer>,
-    /// The size of each step that is not done, and when it was sent.
+    /// The size and the send time of each step that the peer has not completed, oldest first.
     in_transit: VecDeque<(usize, Instant)>,
+    /// The number of steps that the peer has completed.
     done: u64,
+    /// No further step is sent while this many bytes are in transit.
     window: usize,
-    /// How long the peer may be silent while it has a step, and when it was last heard.
+    /// How long the peer may be silent while a step is outstanding.
     limit: Duration,
+    /// When the peer's last message arrived.
     heard: Instant,
 }
 
 impl CopyExchange {
-    /// Opens the stream, and returns the peer's first answer too.
+    /// Opens the stream and sends the `Start` step with the leader's `vote`. Returns the stream and the peer's answer
+    /// to that step, which says what the peer has saved of earlier attempts. `limit` is how long the peer may be
+    /// silent.
     pub async fn open(
         mut stub: RaftClient<Channel>,
         route: &Route,
@@ -55,7 +65,7 @@ impl CopyExchange {
         limit: Duration,
     ) -> Result<(Self, CopyAnswer), PeerError> {
         let (steps, outgoing) = mpsc::unbounded_channel();
-        // The other end of the channel is right here.
+        // Sending can't fail, because the receiver `outgoing` is still in scope.
         drop(steps.send(CopyStep { step: Some(Step::Start(wire::vote_to_pb(vote))) }));
         let call = stub.copy(route.request(UnboundedReceiverStream::new(outgoing)));
         let answers = within("answer to the start of a copy", limit, call).await?;
@@ -73,7 +83,7 @@ impl CopyExchange {
         Ok((exchange, answer))
     }
 
-    /// Sends a step when the window has room.
+    /// Sends a step without waiting for its answer. While the window is full, first waits for answers to earlier steps.
     pub async fn send(&mut self, step: Step) -> Result<(), PeerError> {
         while self.in_transit.len() >= MAX_STEPS
             || self.in_transit.iter().map(|(bytes, _)| bytes).sum::<usize>() >= self.window
@@ -81,12 +91,13 @@ impl CopyExchange {
             self.answer().await?;
         }
         self.in_transit.push_back((step.encoded_len(), Instant::now()));
-        // If the stream has ended, the next answer says why.
+        // If the stream has ended, the next wait for an answer returns the reason.
         drop(self.steps.send(CopyStep { step: Some(step) }));
         Ok(())
     }
 
-    /// Waits for the answer to the last step that was sent.
+    /// Waits until the peer has completed all steps, and returns the answer to the last one. At least one step must be
+    /// in transit.
     pub async fn last_answer(&mut self) -> Result<CopyAnswer, PeerError> {
         loop {
             let answer = self.answer().await?;
@@ -101,7 +112,14 @@ impl CopyExchange {
         !self.in_transit.is_empty()
     }
 
-    /// Waits for the next answer. Dropping the future loses none.
+    /// Waits for the peer's next message, which either completes the oldest step or is a keep-alive during a long step.
+    /// No message is lost if this future is cancelled.
+    ///
+    /// # Errors
+    /// The peer is silent for too long, the stream fails or ends, or the peer's count of steps is out of order.
+    ///
+    /// # Panics
+    /// If no step is in transit.
     pub async fn answer(&mut self) -> Result<CopyAnswer, PeerError> {
         let (bytes, sent) = *self.in_transit.front().expect("only steps in transit are waited for");
         let limit = self.limit + Duration::from_secs(bytes as u64 / SLOWEST_LINK);
@@ -109,11 +127,12 @@ impl CopyExchange {
         let message = message.map_err(|_| PeerError::Silent { what: "answer to a step of a copy", limit })?;
         let answer = message?.ok_or(PeerError::Ended { unanswered: self.in_transit.len() })?;
         self.heard = Instant::now();
+        // A keep-alive repeats the count of completed steps. Any other answer must raise the count by exactly one.
         if answer.steps != self.done {
             self.in_transit.pop_front();
             self.done += 1;
             if answer.steps != self.done {
-                return Err(PeerError::Nonsense("it answers the steps of a copy out of order".to_owned()));
+                return Err(PeerError::Nonsense("the peer answered the steps of a copy out of order".to_owned()));
             }
             let window = if sent.elapsed() < TARGET_DELAY {
                 self.window + bytes

@@ -1,16 +1,20 @@
-//! Raft between the members of a replica set, over gRPC.
+//! Carries Raft's messages between the members of a replica set, over gRPC.
 //!
-//! openraft calls [`Network`] to reach other members, and [`RaftService`] answers them. Both convert between openraft's
-//! types and the messages of `coffer.internal.v1`; openraft's own types are never sent.
+//! openraft calls [`Network`] to reach other members, and [`RaftService`] answers their calls. Both convert between
+//! openraft's types and the messages of `coffer.internal.v1`. openraft's own types are never sent, so that a new
+//! version of openraft can't change the wire format.
 //!
 //! Invariants:
-//! - Every call contains the replica set, the caller and the called member, and is rejected before anything else is
-//!   read if one of them is wrong: different replica sets, or a misplaced directory, never mix.
-//! - A transport error is always an error, never a vote or an acknowledgement.
-//! - Answers arrive in the order of their requests, and a stream with an unexpected message ends: an answer can't be
-//!   attributed to another request.
-//! - Every wait for a peer has a timeout: opening, each answer, each part of a snapshot, its installation.
-//! - openraft only receives what a correct member can send, because it panics on some invalid input.
+//! - Every call names the replica set, the caller and the called member in its metadata. If one of the three is wrong,
+//!   the call is rejected before its message is read. So a wrong address or a misplaced data directory never mixes the
+//!   data of different replica sets or members.
+//! - A transport error always reaches openraft as an error, never as a vote or an acknowledgement.
+//! - Answers arrive in the order of their requests, and an unexpected message ends its stream. So an answer is never
+//!   attributed to the wrong request.
+//! - Every wait for a peer has a timeout: the opening of a stream, each answer, each part of a snapshot, and the
+//!   installation of a snapshot. For `stored_votes`, the caller sets the timeout.
+//! - Requests are validated before openraft gets them, because openraft panics on some input that no correct member
+//!   would send.
 
 mod append_check;
 mod append_exchange;
@@ -50,7 +54,8 @@ use coffer_proto::wire::MAX_PEER_MESSAGE_BYTES;
 
 use crate::member::Member;
 
-/// The service that answers the other members, with its limits.
+/// Creates the gRPC service that answers the Raft calls of other members, with the limit on the size of messages
+/// between members.
 pub fn server(member: Arc<Member>) -> RaftServer<RaftService> {
     RaftServer::new(RaftService::new(member))
         .max_decoding_message_size(MAX_PEER_MESSAGE_BYTES)

@@ -1,4 +1,4 @@
-//! What openraft makes its clients with.
+//! The factory from which openraft gets its clients for other members.
 
 use std::sync::Arc;
 
@@ -10,18 +10,22 @@ use crate::channels::{Channels, Purpose};
 use crate::member::Member;
 use crate::trust::Showing;
 
-/// Makes a client for each peer and purpose. It never connects: the client does, when it is used.
+/// Creates openraft's client for each peer and purpose (log, heartbeats or snapshots). Creating a client opens no
+/// connection: the client's first call does.
 pub struct Network {
     member: Arc<Member>,
+    /// One connection for each peer and purpose, reused when openraft asks for another client.
     channels: Channels,
 }
 
 impl Network {
-    /// The network as `member` sees it.
+    /// Creates the factory for the Raft instance of `member`.
     pub fn new(member: Arc<Member>) -> Self {
         Self { member, channels: Channels::default() }
     }
 
+    /// Creates a client of member `target`, whose address in the membership is in `node`. Raft's messages carry data,
+    /// so with TLS the connection is made only if `PeerTrust` admits the peer.
     fn peer(&mut self, target: u64, node: &BasicNode, purpose: Purpose) -> Peer {
         let channel = self.channels.get(
             self.member.trust().dial(target, Showing::VerifiedKey),

@@ -1,4 +1,5 @@
-//! The client of one peer.
+//! The client through which openraft sends appends, votes and transfers of leadership to one peer. The client's methods
+//! for snapshots are in `snapshots.rs`.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -31,47 +32,57 @@ use super::route::Route;
 use super::send_copy::PausedCopy;
 use crate::member::Member;
 
-/// How long a stream may take to be opened: a connection, and the answer of a peer that does nothing for it.
+/// The timeout for opening an append stream. It covers only the connection and the response headers, which the peer
+/// sends without waiting for Raft or its disk.
 const OPEN_LIMIT: Duration = Duration::from_secs(2);
 
-/// Appends that wait for the transport.
+/// How many append requests can be queued until gRPC takes them.
 const OUTGOING_APPENDS: usize = 2;
 
-/// Pauses before the next tries at a peer that cannot be reached, milliseconds. The last one repeats: a member that is
-/// back is noticed within half a second, and one that is away costs two calls a second.
+/// The pauses between retries to an unreachable peer, in milliseconds. The last pause repeats, so a peer that returns
+/// is noticed within half a second, and a peer that stays down costs about two calls a second.
 const BACKOFF_MS: [u64; 4] = [50, 100, 200, 400];
 
-/// The client of one peer. It has one connection, which it shares with the clients of the same peer and purpose.
+/// openraft's client for one peer. All clients for the same peer and purpose share one connection.
 pub struct Peer {
+    /// The local member, which makes the calls.
     pub(super) member: Arc<Member>,
+    /// The id of the called member.
     pub(super) target: u64,
     pub(super) route: Route,
-    /// Of a client that sends snapshots: the copy that its next attempt ends.
+    /// A copy that has sent all databases and that the next snapshot attempt will finish (see `send_copy.rs`). Only
+    /// snapshot clients set this.
     pub(super) paused_copy: Option<Box<PausedCopy>>,
+    /// The connection, or the error message if the peer's address is invalid.
     channel: Result<Channel, String>,
-    /// Of a client that sends heartbeats: the stream that they share.
+    /// The idle stream on which the next heartbeat is sent. Only heartbeat clients set this.
     heartbeats: Option<Heartbeats>,
     is_for_heartbeats: bool,
 }
 
 impl Peer {
-    /// A client of member `target`; `channel` is the connection, or why there cannot be one.
+    /// Creates a client of member `target`. `channel` is the connection, or the error message if the peer's address is
+    /// invalid. In that case every call fails with the message.
     pub(super) fn new(member: Arc<Member>, target: u64, channel: Result<Channel, String>) -> Self {
         let route = Route::new(member.identity(), target);
         Self { member, target, route, paused_copy: None, channel, heartbeats: None, is_for_heartbeats: false }
     }
 
-    /// The same client for heartbeats: each of its streams has one answer.
+    /// Turns this client into a heartbeat client. Each `stream_append` then sends only its first request and yields one
+    /// answer, and successive calls reuse one gRPC stream.
     pub(super) fn for_heartbeats(self) -> Self {
         Self { is_for_heartbeats: true, ..self }
     }
 
-    /// Sends a heartbeat on the open stream, or on a new one if that has ended.
+    /// Sends a heartbeat and returns the peer's answer. Uses the stream of the previous heartbeat if there is one, and
+    /// retries once on a new stream if that fails. A stream is kept only after a success, because the peer ends the
+    /// stream after a conflict or a higher vote.
     async fn heartbeat(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<StreamAppendResult<TypeConfig>, PeerError> {
-        // Taken out: where openraft stops waiting, an answer is still to come on it, and it must not serve again.
+        // The stream is taken out of `self` during the wait. If openraft cancels this future, the stream is dropped
+        // too. Otherwise the late answer would be mistaken for the answer to the next heartbeat.
         if let Some(mut open) = self.heartbeats.take()
             && let Ok(answer) = open.ask(request.clone()).await
         {
@@ -84,7 +95,10 @@ impl Peer {
         Ok(answer)
     }
 
-    /// A stub for one call.
+    /// Returns a gRPC client on the peer's connection, with the limit on the size of messages between members.
+    ///
+    /// # Errors
+    /// `PeerError::Address` if the peer's address is invalid.
     pub(super) fn stub(&self) -> Result<RaftClient<Channel>, PeerError> {
         let channel = self.channel.clone().map_err(PeerError::Address)?;
         Ok(RaftClient::new(channel)
@@ -92,6 +106,8 @@ impl Peer {
             .max_encoding_message_size(MAX_PEER_MESSAGE_BYTES))
     }
 
+    /// Asks the peer for its vote, or with `pre_vote` whether it would grant its vote. Also records the state that the
+    /// peer reports about itself, for the rollback check at the peer's next start.
     async fn ask_vote(
         &self,
         request: VoteRequest<TypeConfig>,
@@ -109,6 +125,7 @@ impl Peer {
         convert::vote_response_from_pb(&response).map_err(|error| PeerError::Nonsense(error.to_string()))
     }
 
+    /// Opens an append stream that sends the requests from `input`, with the default timeout for each answer.
     pub(super) async fn open_append<S>(&self, input: S) -> Result<AppendExchange<S>, PeerError>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
@@ -116,7 +133,7 @@ impl Peer {
         self.open_append_within(input, ANSWER_LIMIT).await
     }
 
-    /// Opens a stream whose answers may each take as long as `limit`.
+    /// Opens an append stream that sends the requests from `input`. `limit` is the timeout for each answer.
     pub(super) async fn open_append_within<S>(
         &self,
         input: S,
@@ -133,7 +150,8 @@ impl Peer {
     }
 }
 
-/// Waits for a call, but not longer than `limit`.
+/// Waits at most `limit` for a gRPC call, and returns its response. `what` names the awaited response in the timeout
+/// error.
 pub(super) async fn within<T>(
     what: &'static str,
     limit: Duration,
@@ -146,8 +164,11 @@ pub(super) async fn within<T>(
 }
 
 impl NetStreamAppend<TypeConfig> for Peer {
-    /// `option` is derived from the heartbeat interval, which isn't relevant for the duration of an append: this module
-    /// has its own timeouts.
+    /// Sends the requests from `input` to the peer, and returns the stream of answers. That stream ends after the first
+    /// answer that is not a success.
+    ///
+    /// `_option` is ignored. Its timeout is derived from the heartbeat interval, which says nothing about how long an
+    /// append may take, so this module has its own timeouts.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -163,8 +184,9 @@ impl NetStreamAppend<TypeConfig> for Peer {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // openraft pauses between retries only inside the request stream: for an unreachable peer, it would retry
-            // immediately, thousands of times per second, if this returned before taking the first request.
+            // Take the first request before connecting. openraft's backoff between retries happens inside the request
+            // stream. If this failed without polling that stream, openraft would retry an unreachable peer thousands of
+            // times per second.
             let mut input = input;
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>);
@@ -216,7 +238,8 @@ impl NetTransferLeader<TypeConfig> for Peer {
         if response.accepted {
             return Ok(Ok(()));
         }
-        // The message has no field for the reason; openraft logs it and continues either way.
+        // The response doesn't say why the peer refused, so this error is only a placeholder. openraft logs the error
+        // and continues, whichever it is.
         Ok(Err(TransferLeaderError::LogNotFlushed { expected: request.last_log_id().copied(), actual: None }))
     }
 }

@@ -1,4 +1,4 @@
-//! What a failed call to a peer is to openraft.
+//! The errors of Raft calls to a peer, and how they map to openraft's errors.
 
 use std::time::Duration;
 
@@ -6,33 +6,34 @@ use coffer_storage::raft::TypeConfig;
 use openraft::errors::{NetworkError, RPCError, StreamingError, Unreachable};
 use tonic::{Code, Status};
 
-/// Why a call to a peer gave no answer.
+/// Why a call to a peer returned no usable answer.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
-    /// Its address cannot be one.
+    /// The peer's address is not a valid `host:port`.
     #[error("{0}")]
     Address(String),
-    /// The call failed, or the peer refused it.
+    /// The connection failed, or the peer answered with a gRPC error.
     #[error("{}: {}", .0.code(), .0.message())]
     Status(#[from] Box<Status>),
-    /// Nothing came in time.
+    /// The peer did not respond within the timeout.
     #[error("no {what} within {limit:?}")]
     Silent {
-        /// What was waited for.
+        /// The awaited response, for the error message.
         what: &'static str,
-        /// How long.
+        /// The timeout that expired.
         limit: Duration,
     },
-    /// It answered with something that it cannot have meant.
+    /// The peer's answer is malformed, or contradicts the request.
     #[error("invalid answer: {0}")]
     Nonsense(String),
-    /// It is so far behind that it keeps the log from being purged.
-    #[error("the entries it needs must be purged: it gets a snapshot instead")]
+    /// The peer needs entries that are purged or due to be purged from the log, so it must get a snapshot.
+    #[error("the peer needs entries that must be purged from the log, so it gets a snapshot instead")]
     TooFarBehind,
-    /// The stream ended before everything was answered.
+    /// The stream ended before all requests were answered. Snapshot attempts also return this error to make openraft
+    /// retry.
     #[error("the stream ended with {unanswered} requests unanswered")]
     Ended {
-        /// Requests without an answer.
+        /// The number of requests without an answer.
         unanswered: usize,
     },
 }
@@ -72,7 +73,8 @@ impl PeerError {
     }
 }
 
-/// openraft backs off from what is unreachable and tries again at once after the rest.
+/// Maps lasting errors to `Unreachable`, after which openraft backs off, and all others to `Network`, which openraft at
+/// first retries without a pause.
 impl From<PeerError> for RPCError<TypeConfig> {
     fn from(error: PeerError) -> Self {
         if error.is_lasting() {

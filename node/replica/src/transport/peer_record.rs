@@ -1,4 +1,5 @@
-//! Asks a peer what it remembers of a member, before Raft runs.
+//! The client of the `Recall` RPC. Before Raft runs, a starting member asks each peer what the peer has recorded about
+//! it, to detect that its own data directory was rolled back.
 
 use std::time::Duration;
 
@@ -12,28 +13,30 @@ use crate::channels::lazy_channel;
 use crate::member::Member;
 use crate::trust::Showing;
 
-/// Why a peer gave no answer.
+/// Why a peer did not return its record of this member.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerRecordError {
-    /// The address cannot be one.
+    /// The peer's address is not a valid `host:port`.
     #[error("{0}")]
     Address(String),
     /// The peer cannot be reached, or refuses the call.
     #[error("{}: {}", .0.code(), .0.message())]
     Status(Box<Status>),
-    /// No answer within the limit.
+    /// The peer did not answer within this timeout.
     #[error("no answer within {0:?}")]
     Silent(Duration),
-    /// An answer of a later version.
-    #[error("this version does not support its answer")]
+    /// The response has no answer that this release knows, as when a later release adds a kind of answer.
+    #[error("this release does not understand the peer's answer")]
     Unknown,
 }
 
-/// Asks member `peer` at `address` what it remembers of `member`. Waits at most `limit`.
-/// Also says which feature version the peer knows.
+/// Asks member `peer` at `address` for the highest incarnation, vote and log id that it has recorded for `member`.
+/// Returns the peer's answer, and the highest feature version that the peer supports.
+///
+/// The call carries no data, so the peer needs only its certificate, and a sealed peer can answer that it is sealed.
 ///
 /// # Errors
-/// There was no answer.
+/// The address is invalid, the call fails or takes longer than `limit`, or the answer is of an unknown kind.
 pub async fn ask_peer_record(
     member: &Member,
     peer: u64,

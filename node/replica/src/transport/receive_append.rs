@@ -1,11 +1,12 @@
-//! The follower's side of an append stream.
+//! The follower's side of an append stream: validates the leader's requests, passes them to Raft, and sends the
+//! answers.
 //!
 //! Invariants:
-//! - An answer with a log id means that everything up to it is on this member's stable storage.
-//! - A heartbeat is answered when Raft has processed it, not when earlier entries are flushed: a member with a slow
-//!   disk is alive.
-//! - Entries for which the disk has no room are refused, and heartbeats are still answered. The member then lags, instead of
-//!   failing on its next write.
+//! - An answer that acknowledges a log id means that all entries up to that id are on this member's stable storage.
+//! - A heartbeat is answered when Raft has processed it, without waiting until other entries are flushed. Otherwise the
+//!   leader would take a member with a slow disk for dead.
+//! - Entries for which the disk has no room are refused, while heartbeats are still answered. The member then lags,
+//!   instead of failing on its next write.
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -27,30 +28,33 @@ use super::service::stopped;
 use crate::member::{Member, Serving};
 use crate::time::now_ms;
 
-/// What the two ends of one stream have in common.
+/// The state that the request half and the answer half of one stream share. It is dropped when the stream has ended.
 struct Shared {
     member: Arc<Member>,
-    /// The vote of the stream's leader, known from the first request on.
+    /// The vote of the stream's leader, set by the first valid request.
     vote: OnceLock<pb::RecordVote>,
-    /// Why the stream takes no more requests.
+    /// The error that ended the requests. The leader gets it after the answers to all earlier requests.
     fault: OnceLock<Status>,
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
+        // The end of a leader's stream can mean that the leader has died, so wake the task for early elections.
         if self.vote.get().is_some() {
             self.member.stream_ended().notify_one();
         }
     }
 }
 
+/// The validated requests of one stream.
 type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 
-/// What Raft answers, or that it has stopped.
+/// Raft's answer to one request, or the gRPC error that ends the stream, as when Raft has stopped.
 type Answer = Result<StreamAppendResult<TypeConfig>, Status>;
 
-/// Passes the requests of member `from` to Raft and gives its answers, in order. The first request that is not one ends the
-/// stream with an error, after the answers before it.
+/// Passes the append requests of member `from` to Raft, and returns the stream of answers, in the same order. An
+/// invalid or refused request ends the stream with an error, after the answers to the earlier requests. The stream also
+/// ends when this member drains.
 pub fn answers(
     member: Arc<Member>,
     raft: &Raft,
@@ -74,14 +78,19 @@ pub fn answers(
     answers.chain(end).take_until(draining).boxed()
 }
 
-/// How far a stream is.
+/// How the requests of a stream are currently answered.
 enum Phase {
-    /// It brought no entries yet. A stream of heartbeats never does, and each of them is answered before the next one comes.
+    /// No request has had entries yet, and each is answered by `heartbeat` before the next is read. A leader's
+    /// heartbeat stream stays in this phase.
     Heartbeats(Requests),
+    /// A request with entries has arrived. openraft's pipeline answers that request and all later ones.
     Entries(BoxStream<'static, Answer>),
+    /// A heartbeat was not answered with a success, which ends the stream.
     Over,
 }
 
+/// Returns Raft's answer to each request in `input`. Requests without entries at the start of the stream take the fast
+/// path of `heartbeat`, and their commit index updates how fresh this member's data is known to be.
 fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item = Answer> + Send + 'static {
     stream::unfold(Phase::Heartbeats(input), move |phase| {
         let member = member.clone();
@@ -111,29 +120,36 @@ fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item
     })
 }
 
-/// Answers an append without entries.
+/// Answers an append without entries, if possible without waiting for the disk.
 ///
 /// openraft delays the answer to every append until everything it has accepted is flushed
-/// (`Engine::handle_append_entries`, in its `engine/engine_impl.rs`), but its leader gives a heartbeat one interval
-/// (`core/heartbeat/worker.rs`): with slow disks it would seem to have lost its majority. For the leader, the answer
-/// means that this member followed it when the heartbeat was sent (`HeartbeatProgress`), on which its lease and the
-/// read index depend. Neither needs a log on stable storage, as in the Raft dissertation, 6.4; etcd's followers answer
-/// heartbeats before their disks do too. So it is enough that Raft has processed the heartbeat, and with it the promise
-/// not to vote for others for a while, under a vote that is on stable storage. Since the answer contains `prev_log_id`,
-/// that must be durable too; otherwise it is sent after the flush.
+/// (`Engine::handle_append_entries`, in its `engine/engine_impl.rs`). But an openraft leader waits only one heartbeat
+/// interval for the answer (`core/heartbeat/worker.rs`), so with slow disks the leader would seem to have lost its
+/// majority.
+///
+/// Answering earlier is safe. To the leader, the answer means that this member followed it when the heartbeat was sent
+/// (`HeartbeatProgress`). The leader's lease and the read index depend on that fact, and neither needs a log on stable
+/// storage (Raft dissertation, 6.4; etcd's followers also answer heartbeats before their disks do). So the early answer
+/// needs only these conditions:
+/// - Raft has processed the heartbeat, and has thereby promised not to vote for others for a while.
+/// - The vote for this leader is on stable storage.
+/// - The entry at `prev_log_id` is on stable storage, because the answer acknowledges that log id.
+///
+/// If a condition doesn't hold, this function waits for openraft's own answer.
 async fn heartbeat(member: &Member, raft: &Raft, request: AppendEntriesRequest<TypeConfig>) -> Answer {
     let vote = request.vote;
     let prev = request.prev_log_id;
     let mut appended = pin!(raft.append_entries(request));
-    let (notify, reported) = oneshot::channel();
-    // Raft processes messages in order, so this one returns the result of the heartbeat.
+    let (sender, receiver) = oneshot::channel();
+    // Raft processes messages in order, and the biased `select!` below submits the heartbeat first. So this request
+    // runs after the heartbeat, and sees whether Raft has accepted the leader's vote.
     let taken = async {
         let ask = move |follows: bool| {
-            // The caller may have disconnected.
-            let _ = notify.send(follows);
+            // The receiver is gone if openraft has answered first, or if the leader has disconnected.
+            let _ = sender.send(follows);
         };
         raft.external_request(move |state| ask(*state.vote_ref() == vote)).await.ok()?;
-        reported.await.ok()
+        receiver.await.ok()
     };
     tokio::select! {
         biased;
@@ -147,6 +163,8 @@ async fn heartbeat(member: &Member, raft: &Raft, request: AppendEntriesRequest<T
     answered(appended.await, prev)
 }
 
+/// Converts openraft's response to a heartbeat into the answer on the stream. `prev` is the heartbeat's `prev_log_id`,
+/// which a success acknowledges and a conflict refers to.
 fn answered<E: std::error::Error>(
     answer: Result<AppendEntriesResponse<TypeConfig>, E>,
     prev: Option<LogId>,
@@ -162,16 +180,18 @@ fn answered<E: std::error::Error>(
     })
 }
 
-/// Whether the vote for the leader, and the entry that its heartbeat names, are on stable storage here.
+/// Whether this member's stable storage has both a vote for the leader of `vote` and the entry `prev`.
 fn is_stored(member: &Member, vote: Vote, prev: Option<LogId>) -> bool {
     member.log().is_some_and(|log| {
-        // The log reports its own errors.
+        // A read error only rules out the early answer here. The log reports its own errors.
         log.vote().is_some_and(|stored| stored.leader_id == vote.leader_id)
             && prev.is_none_or(|prev| log.has_flushed(prev).unwrap_or(false))
     })
 }
 
-/// The requests as Raft takes them; ends at the first that is none.
+/// Decodes and validates the incoming messages of member `from`. The returned stream ends when the leader closes the
+/// stream, at the first message that fails or is refused, or when this member drains. In the last two cases, the error
+/// is left in `shared.fault`.
 fn requests(
     member: Arc<Member>,
     from: u64,
@@ -196,7 +216,7 @@ fn requests(
                 Some((request, (member, incoming, check, shared)))
             }
             Err(fault) => {
-                // A full disk has its alert, and must not get a line for each of the leader's attempts.
+                // A full disk has its own alert. Logging it here would add a line for each of the leader's retries.
                 if fault.code() != Code::ResourceExhausted {
                     tracing::warn!(peer = from, error = fault.message(), "append stream refused");
                 }
@@ -207,6 +227,12 @@ fn requests(
     })
 }
 
+/// Converts one message into a request for Raft. Also records the leader's stamp and, from a heartbeat, what the
+/// slowest members need of the log.
+///
+/// # Errors
+/// `RESOURCE_EXHAUSTED` if the disk has no room for the entries, `INVALID_ARGUMENT` if the message can't be decoded,
+/// and `FAILED_PRECONDITION` if no correct leader can have sent the request.
 fn take(
     member: &Member,
     from: u64,
@@ -216,7 +242,7 @@ fn take(
     if let Some(stamp) = &message.stamp {
         member.note(from, stamp);
     }
-    // Heartbeats suffice, and are few.
+    // Every message carries the needs, but heartbeats keep them current enough, and take the lock less often.
     if message.entries.is_empty()
         && let Ok(serving) = member.serving()
     {
@@ -233,8 +259,11 @@ fn take(
     Ok(request)
 }
 
-/// The progress that this member reports with an answer. With a success it includes the acknowledged entries, if its
-/// durable vote is still for the leader that it answers: a newer leader may truncate them.
+/// Returns the stamp that this member sends with an answer, which the leader records for the rollback check.
+///
+/// After a success, the stamp includes the acknowledged log id, but only if the vote on this member's stable storage is
+/// still `vote`, that of the stream's leader. A newer leader may truncate the entries, and that must not look like a
+/// rollback.
 fn stamp(
     member: &Member,
     vote: Option<&pb::RecordVote>,

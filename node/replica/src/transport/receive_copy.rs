@@ -1,4 +1,5 @@
-//! The receiver's side of the stream that carries a copy.
+//! The receiver's side of the gRPC stream that carries a copy of the databases. Passes the leader's steps to
+//! `CopyReceiver` in order, answers each step, and finally has Raft install the copy.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -18,31 +19,40 @@ use tonic::{Status, Streaming};
 use super::receive_snapshot::{SNAPSHOTS_RECEIVED, check_header, install};
 use crate::member::Serving;
 
-/// How long the leader may send nothing. One that works has the copy saved every five minutes at least.
+/// The timeout for the leader's next step. A working leader sends a `Save` step at least every five minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// How often the leader is told that a long step goes on. It is below the least `raft.snapshot_timeout`.
-const SIGN_OF_LIFE: Duration = Duration::from_millis(500);
+/// How often the leader gets a keep-alive during a long step. The interval must be below the lowest allowed
+/// `raft.snapshot_timeout`, after which the leader gives up.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Answers that wait for the transport.
+/// How many answers can be queued until gRPC takes them.
 const QUEUED_ANSWERS: usize = 16;
 
-/// A copy from one leader.
+/// One attempt of a leader to send a copy to this member.
 pub(super) struct IncomingCopy {
     serving: Arc<Serving>,
+    /// The leader's member id.
     from: u64,
+    /// The leader's vote, from the `Start` step.
     vote: RecordVote,
     steps: Streaming<CopyStep>,
 }
 
-/// The way back to the leader.
+/// Sends answers and keep-alives to the leader.
 struct Answers {
     queue: mpsc::Sender<Result<CopyAnswer, Status>>,
+    /// The number of completed steps, which every answer and keep-alive carries.
     done: u64,
 }
 
 impl IncomingCopy {
-    /// Reads the first step. A deposed leader is refused here, so that it can't interrupt its successor's copy.
+    /// Reads and validates the `Start` step from member `from`. A deposed leader is refused here, so that it can't
+    /// interrupt its successor's copy.
+    ///
+    /// # Errors
+    /// No step arrives, or the first step is not a `Start` with a committed vote for `from` in this member's term or a
+    /// later one.
     pub async fn accept(
         serving: Arc<Serving>,
         from: u64,
@@ -52,20 +62,22 @@ impl IncomingCopy {
             Step::Start(vote) if vote.committed && vote.member_id == from && vote.term >= serving.term() => {
                 Ok(Self { serving, from, vote, steps })
             }
-            _ => Err(Status::failed_precondition("a copy begins with the vote of the present leader")),
+            _ => Err(Status::failed_precondition("a copy must begin with the vote of the current leader")),
         }
     }
 
-    /// Receives the copy in a task of its own, once it has the `place`, and until it is cancelled.
+    /// Spawns the task that receives the copy, and returns the stream of answers for the leader. The task first waits
+    /// for `slot`, the lock that allows only one incoming snapshot or copy at a time. `cancel` ends the task between
+    /// two steps.
     pub fn spawn(
         mut self,
-        place: Arc<Mutex<()>>,
+        slot: Arc<Mutex<()>>,
         cancel: CancellationToken,
     ) -> ReceiverStream<Result<CopyAnswer, Status>> {
         let (queue, outgoing) = mpsc::channel(QUEUED_ANSWERS);
         tokio::spawn(async move {
             let mut answers = Answers { queue, done: 0 };
-            let _place = answers.during(place.lock()).await;
+            let _slot = answers.during(slot.lock()).await;
             if let Err(status) = self.receive(&mut answers, &cancel).await {
                 counter!(SNAPSHOTS_RECEIVED, "outcome" => "refused").increment(1);
                 tracing::warn!(
@@ -79,10 +91,13 @@ impl IncomingCopy {
         ReceiverStream::new(outgoing)
     }
 
+    /// Carries out and answers the leader's steps until `Finish`, and then has Raft install the copy. The last answer
+    /// contains this member's vote.
     async fn receive(&mut self, answers: &mut Answers, cancel: &CancellationToken) -> Result<(), Status> {
         let began = Instant::now();
         let engine = self.serving.engine.clone();
         let mut receiver = answers.on_thread(move || CopyReceiver::open(&engine)).await?;
+        // `accept` has already read the `Start` step, which still needs its answer.
         let mut step = Step::Start(self.vote);
         let header = loop {
             if let Step::Finish(header) = step {
@@ -91,14 +106,17 @@ impl IncomingCopy {
             let mut answer;
             (answer, receiver) =
                 answers.on_thread(move || receiver.take(step).map(|answer| (answer, receiver))).await?;
+            // Only the answer to `Start` has a state. Add the last applied entry, from which the leader sees whether
+            // this member needs a copy at all.
             if answer.state.is_some() {
                 answer.applied = self.serving.engine.databases().applied().as_ref().map(wire::log_id_to_pb);
             }
+            // Cancellation takes effect only between steps, so the slot is never released while a thread still writes.
             let exchange = async {
                 answers.send(answer).await;
                 next(&mut self.steps).await
             };
-            let cancelled = || Status::aborted("a newer attempt has replaced it, or this member is stopping");
+            let cancelled = || Status::aborted("a newer attempt has replaced this copy, or this member is stopping");
             step = cancel.run_until_cancelled(exchange).await.ok_or_else(cancelled)??;
         };
         check_header(&header, self.from).map_err(Status::invalid_argument)?;
@@ -113,18 +131,19 @@ impl IncomingCopy {
 }
 
 impl Answers {
-    /// Says that one more step is done.
+    /// Counts one more step as completed, and sends its `answer`.
     async fn send(&mut self, answer: CopyAnswer) {
         self.done += 1;
-        // If the leader has gone, its steps end too.
+        // If the leader has disconnected, reading its next step fails, so the error can be ignored here.
         drop(self.queue.send(Ok(CopyAnswer { steps: self.done, ..answer })).await);
     }
 
-    /// Keeps the leader waiting until `work` is done.
+    /// Awaits `work`, and meanwhile sends keep-alives so that the leader doesn't time out. A keep-alive repeats the
+    /// count of completed steps, and is skipped if the queue is full.
     async fn during<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
-            match timeout(SIGN_OF_LIFE, &mut work).await {
+            match timeout(KEEP_ALIVE_INTERVAL, &mut work).await {
                 Ok(result) => return result,
                 Err(_) => {
                     drop(self.queue.try_send(Ok(CopyAnswer { steps: self.done, ..CopyAnswer::default() })))
@@ -133,6 +152,8 @@ impl Answers {
         }
     }
 
+    /// Runs `work` on a blocking thread, and sends keep-alives until it returns. A storage error or a panic becomes
+    /// `UNAVAILABLE`, after which the leader backs off and retries.
     async fn on_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
@@ -140,15 +161,17 @@ impl Answers {
         let result = self
             .during(tokio::task::spawn_blocking(work))
             .await
-            .map_err(|_| Status::unavailable("its writer failed"))?;
+            .map_err(|_| Status::unavailable("the thread that writes the copy failed"))?;
         result.map_err(|error| Status::unavailable(error.to_string()))
     }
 }
 
+/// Waits for the leader's next step. Fails after `IDLE_TIMEOUT`, if the stream fails or ends, or if this release
+/// doesn't know the step.
 async fn next(steps: &mut Streaming<CopyStep>) -> Result<Step, Status> {
     let message = timeout(IDLE_TIMEOUT, steps.message())
         .await
-        .map_err(|_| Status::aborted("the leader sends nothing"))?;
+        .map_err(|_| Status::aborted("timed out waiting for the leader's next step of the copy"))?;
     let message = message?.ok_or_else(|| Status::aborted("the leader has ended this attempt"))?;
-    message.step.ok_or_else(|| Status::invalid_argument("a step is of a later release"))
+    message.step.ok_or_else(|| Status::invalid_argument("this release does not know a step of the copy"))
 }

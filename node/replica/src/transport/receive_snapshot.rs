@@ -1,7 +1,8 @@
-//! Receives a whole view from a leader of release 0.2.0 or earlier, and passes any snapshot to Raft.
+//! Receives a view, which is all databases as of one log entry, as leaders of release 0.2.0 or earlier send it. Also
+//! has the checks and the installation that views share with copies (`receive_copy.rs`).
 //!
-//! Everything is written next to the live data, validated, and only then passed to Raft, which installs it. Earlier
-//! failures leave nothing behind.
+//! A view is written next to the live data and validated. Only then is it passed to Raft, which installs it. A failure
+//! before that leaves no files behind.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,29 +21,30 @@ use tonic::{Status, Streaming};
 
 use super::convert;
 
-/// How long the next message may take.
+/// The timeout for each message of a snapshot.
 const MESSAGE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Messages that wait for the disk: enough for the sender to go on while a table is synced.
+/// How many messages can be queued for the writer thread: enough for the sender to continue while a table file is
+/// synced.
 const QUEUE: usize = 16;
 
-/// Snapshots that were received; label `outcome` (`staged`, `refused`).
+/// The name of the metric that counts incoming snapshots and copies. Its label `outcome` is `staged` or `refused`.
 pub const SNAPSHOTS_RECEIVED: &str = "coffer_snapshots_received_total";
 
-/// Why a snapshot was not taken.
+/// Why an incoming snapshot was not staged.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("invalid snapshot: {0}")]
     Broken(String),
     #[error("the stream ended before the snapshot was complete")]
     Incomplete,
-    #[error("no message for {MESSAGE_LIMIT:?}")]
+    #[error("the leader sent no message for {MESSAGE_LIMIT:?}")]
     Silent,
-    #[error("it was cancelled by a newer one, or because this member is stopping")]
+    #[error("the transfer was replaced by a newer one, or this member is stopping")]
     Cancelled,
-    #[error("can't store it: {0}")]
+    #[error("can't store the snapshot: {0}")]
     Storage(#[from] StorageError),
-    #[error("its writer failed")]
+    #[error("the thread that writes the snapshot failed")]
     Writer,
 }
 
@@ -52,24 +54,26 @@ impl From<Refusal> for Status {
         match refusal {
             Refusal::Broken(_) => Self::invalid_argument(text),
             Refusal::Incomplete | Refusal::Silent | Refusal::Cancelled => Self::aborted(text),
-            // The state of the sender may be fine and this disk full: it backs off and tries again.
+            // The snapshot may be fine, and only this member's disk full. `UNAVAILABLE` makes the leader back off and
+            // retry.
             Refusal::Storage(_) | Refusal::Writer => Self::unavailable(text),
         }
     }
 }
 
-/// Receives a snapshot from member `from`, passes it to Raft and waits until it is installed. `place` allows one
-/// received snapshot at a time.
+/// Receives a snapshot from member `from`, passes it to Raft, and waits until it is installed. Returns this member's
+/// vote. `slot` is the lock that allows only one incoming snapshot at a time. `cancel` ends the transfer, but not an
+/// installation that has begun.
 pub async fn receive(
     engine: Arc<Engine>,
     raft: &Raft,
     from: u64,
     incoming: Streaming<SnapshotMessage>,
     cancel: &CancellationToken,
-    place: Arc<OwnedMutexGuard<()>>,
+    slot: Arc<OwnedMutexGuard<()>>,
 ) -> Result<SnapshotResponse, Status> {
     let began = Instant::now();
-    let staged = stage(engine, from, incoming, cancel, place.clone()).await;
+    let staged = stage(engine, from, incoming, cancel, slot.clone()).await;
     let outcome = if staged.is_ok() { "staged" } else { "refused" };
     counter!(SNAPSHOTS_RECEIVED, "outcome" => outcome).increment(1);
     let (vote, snapshot) = staged.inspect_err(|refusal| {
@@ -78,7 +82,11 @@ pub async fn receive(
     Ok(SnapshotResponse { vote: Some(install(raft, vote, snapshot, began).await?) })
 }
 
-/// Has Raft install the snapshot from the leader with this `vote`. Returns this member's vote.
+/// Has Raft install a staged snapshot or copy from the leader with `vote`, and returns this member's vote. `began` is
+/// the start of the transfer, for the log message.
+///
+/// # Errors
+/// `FAILED_PRECONDITION` if the snapshot contradicts committed entries, and `UNAVAILABLE` if Raft has stopped.
 pub(super) async fn install(
     raft: &Raft,
     vote: Vote,
@@ -98,30 +106,32 @@ pub(super) async fn install(
     Ok(vote_to_pb(&response.vote))
 }
 
-/// Writes the snapshot to its staging place.
+/// Validates the header and writes the snapshot next to the live data, on a blocking thread. Returns the leader's vote
+/// and the staged snapshot.
 async fn stage(
     engine: Arc<Engine>,
     from: u64,
     mut incoming: Streaming<SnapshotMessage>,
     cancel: &CancellationToken,
-    place: Arc<OwnedMutexGuard<()>>,
+    slot: Arc<OwnedMutexGuard<()>>,
 ) -> Result<(Vote, Snapshot), Refusal> {
     let header = match next(&mut incoming, cancel).await?.body {
         Some(Body::Header(header)) => header,
         Some(Body::Chunk(_) | Body::Trailer(_)) | None => {
-            return Err(Refusal::Broken("it does not start with a header".to_owned()));
+            return Err(Refusal::Broken("the first message is not a header".to_owned()));
         }
     };
     check_header(&header, from).map_err(|why| Refusal::Broken(why.to_owned()))?;
     let (bodies, queue) = mpsc::channel(QUEUE);
     let writer = tokio::task::spawn_blocking(move || {
-        // Also held by the thread, which runs for a moment after the call is cancelled.
-        let _place = place;
+        // The thread holds the slot too, because it keeps writing for a moment after the call is cancelled.
+        let _slot = slot;
         write(&engine, header, queue)
     });
     let copied = copy(&mut incoming, bodies, cancel).await;
     let written = writer.await.map_err(|_| Refusal::Writer)?;
-    // The writer's own error says more than "it takes no more".
+    // When one side fails, the other fails as a result: `copy` finds the queue closed, or the writer reports
+    // `Incomplete`. Return the original error.
     match (copied, written) {
         (Ok(()), written) => written,
         (Err(refusal), Err(Refusal::Incomplete) | Ok(_)) => Err(refusal),
@@ -129,7 +139,7 @@ async fn stage(
     }
 }
 
-/// Hands the messages after the header to the writer, until the trailer.
+/// Forwards the messages after the header to the writer thread, up to and including the trailer.
 async fn copy(
     incoming: &mut Streaming<SnapshotMessage>,
     bodies: mpsc::Sender<Body>,
@@ -139,7 +149,7 @@ async fn copy(
         let body = next(incoming, cancel)
             .await?
             .body
-            .ok_or_else(|| Refusal::Broken("it contains an empty message".to_owned()))?;
+            .ok_or_else(|| Refusal::Broken("a message is empty".to_owned()))?;
         let last = matches!(body, Body::Trailer(_));
         if bodies.send(body).await.is_err() {
             return Err(Refusal::Writer);
@@ -150,6 +160,8 @@ async fn copy(
     }
 }
 
+/// Waits for the next message of the snapshot. Fails if the transfer is cancelled, the message takes longer than
+/// `MESSAGE_LIMIT`, or the stream ends.
 async fn next(
     incoming: &mut Streaming<SnapshotMessage>,
     cancel: &CancellationToken,
@@ -165,7 +177,8 @@ async fn next(
     }
 }
 
-/// Runs on its own thread. Dropping the receiver removes the staged data.
+/// Writes the chunks from `queue` to disk until the trailer arrives, and returns the leader's vote and the staged
+/// snapshot. Blocks. After an error, dropping the `SnapshotReceiver` removes the staged data.
 fn write(
     engine: &Arc<Engine>,
     header: SnapshotHeader,
@@ -174,7 +187,7 @@ fn write(
     let mut receiver = SnapshotReceiver::begin(engine, &header)?;
     while let Some(body) = queue.blocking_recv() {
         match body {
-            Body::Header(_) => return Err(Refusal::Broken("it has two headers".to_owned())),
+            Body::Header(_) => return Err(Refusal::Broken("the stream has a second header".to_owned())),
             Body::Chunk(chunk) => receiver.chunk(&chunk)?,
             Body::Trailer(trailer) => return Ok(receiver.finish(&trailer)?),
         }
@@ -182,26 +195,31 @@ fn write(
     Err(Refusal::Incomplete)
 }
 
-/// Whether the leader `from` can have sent this header.
+/// Checks that a correct leader with the id `from` can have sent this header of a snapshot or copy.
+///
+/// # Errors
+/// A description of the field that is missing or impossible.
 pub(super) fn check_header(header: &SnapshotHeader, from: u64) -> Result<(), &'static str> {
     let vote = convert::required_vote("snapshot header", header.vote.as_ref())
-        .map_err(|_| "its header has no vote")?;
+        .map_err(|_| "the snapshot's header has no vote")?;
     if !vote.committed || vote.leader_id.voted_for != from {
-        return Err("its vote is not that of the sending leader");
+        return Err("the snapshot's vote is not that of the sending leader");
     }
-    let last = header.last_log_id.as_ref().map(log_id_from_pb).ok_or("its header has no log id")?;
+    let last = header.last_log_id.as_ref().map(log_id_from_pb).ok_or("the snapshot's header has no log id")?;
     if *last.leader_id > vote.leader_id.term {
-        return Err("its last term is after the leader's");
+        return Err("the snapshot's last term is after the leader's term");
     }
-    let membership = header.membership.as_ref().ok_or("its header has no membership")?;
+    let membership = header.membership.as_ref().ok_or("the snapshot's header has no membership")?;
     let membership_at = membership.log_id.as_ref().map(log_id_from_pb);
     if membership_at > Some(last) {
-        return Err("its membership is newer than itself");
+        return Err("the snapshot's membership is newer than its last log id");
     }
     Ok(())
 }
 
-/// Refuses what openraft would take for a broken promise, and panic at: a snapshot that contradicts what is committed.
+/// Refuses a snapshot whose `last` log id openraft would treat as a violation of Raft's guarantees, and panic on. That
+/// is a snapshot without a log id, one from a term after the leader's, or one that has a later term than this member's
+/// committed log id but no higher index, and so would replace committed entries.
 fn check_against_log(raft: &Raft, vote: &Vote, last: Option<LogId>) -> Result<(), Status> {
     let committed = raft.metrics().borrow_watched().local_committed;
     let contradicts = match (last, committed) {

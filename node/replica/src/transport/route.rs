@@ -1,4 +1,7 @@
-//! Who calls whom, in which replica set: the metadata of every call between members.
+//! The gRPC metadata of every call between members: the replica set, the caller and the called member.
+//!
+//! The receiver checks this metadata, so that a call which a wrong address has led to another member or another replica
+//! set is refused.
 
 use coffer_proto::wire::{CLUSTER_ID_METADATA, FROM_METADATA, TO_METADATA};
 use tonic::Request;
@@ -6,7 +9,7 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 use crate::member::MemberIdentity;
 
-/// From this member to another one.
+/// The metadata for calls from this member to one other member.
 #[derive(Clone, Debug)]
 pub struct Route {
     cluster_id: MetadataValue<Ascii>,
@@ -14,27 +17,27 @@ pub struct Route {
     to: MetadataValue<Ascii>,
 }
 
-/// A call that is not for this member, or not from one that it may talk to.
+/// Why the metadata of an incoming call was refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RouteError {
-    /// The metadata is not there, or not readable.
+    /// The metadata entry with this name is absent or malformed.
     #[error("the call lacks the metadata {0}: this service is for members of the replica set")]
     Missing(&'static str),
-    /// Another replica set.
+    /// The caller belongs to another replica set.
     #[error(
         "the caller belongs to replica set {theirs}, but this member to {ours}: check the members' \
          addresses"
     )]
     OtherCluster {
-        /// The set that the caller names.
+        /// The replica set id that the caller sent, cut to 64 characters.
         theirs: String,
-        /// The set of this member.
+        /// The id of this member's replica set.
         ours: String,
     },
-    /// Another member is meant.
+    /// The call is addressed to another member.
     #[error("the call is for member {meant}, but this is member {this}: check the addresses of both")]
     OtherMember {
-        /// The member that is meant.
+        /// The member that the caller wanted to reach.
         meant: u64,
         /// The member that got the call.
         this: u64,
@@ -45,14 +48,14 @@ pub enum RouteError {
 }
 
 impl Route {
-    /// The route from the member of `identity` to member `to`.
+    /// Creates the route from the member with `identity` to member `to`.
     pub fn new(identity: &MemberIdentity, to: u64) -> Self {
         let cluster_id = MetadataValue::try_from(identity.cluster_id.as_str())
             .expect("a cluster id is a UUID, so it is printable ASCII");
         Self { cluster_id, from: MetadataValue::from(identity.member_id.0), to: MetadataValue::from(to) }
     }
 
-    /// A request that carries the route.
+    /// Wraps `message` in a request that has this route in its metadata.
     pub fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         let metadata = request.metadata_mut();
@@ -62,10 +65,11 @@ impl Route {
         request
     }
 
-    /// Checks that a call is for the member of `identity`, and returns the caller.
+    /// Checks that an incoming call is addressed to the member with `identity`, and returns the caller's member id.
     ///
     /// # Errors
-    /// It is for another replica set or member, or from a member with the same id.
+    /// The metadata is missing or malformed, the call is for another replica set or member, or the caller has this
+    /// member's id.
     pub fn check(identity: &MemberIdentity, metadata: &MetadataMap) -> Result<u64, RouteError> {
         let theirs = text(metadata, CLUSTER_ID_METADATA)?;
         let ours = identity.cluster_id.as_str();
@@ -88,10 +92,12 @@ impl Route {
     }
 }
 
+/// Reads the metadata entry `key` as text.
 fn text<'a>(metadata: &'a MetadataMap, key: &'static str) -> Result<&'a str, RouteError> {
     metadata.get(key).and_then(|value| value.to_str().ok()).ok_or(RouteError::Missing(key))
 }
 
+/// Reads the metadata entry `key` as a decimal number.
 fn number(metadata: &MetadataMap, key: &'static str) -> Result<u64, RouteError> {
     text(metadata, key)?.parse().map_err(|_| RouteError::Missing(key))
 }

@@ -1,8 +1,10 @@
-//! Sends a copy to a peer, when openraft asks for a snapshot.
+//! Sends a copy of the databases to a peer when openraft asks for a snapshot. `CopySender` in the storage crate decides
+//! what to send, and this module connects it to the gRPC stream.
 //!
-//! openraft offers a snapshot at some entry, and after a success sends the log from that entry on. After a long copy, that log is
-//! gone. So the attempt that has sent the databases pauses the copy and fails. openraft at once offers a recent entry, and that
-//! attempt ends the copy.
+//! openraft offers a snapshot at some log entry, and after a success it replicates the log from that entry on. After a
+//! long copy, that part of the log has been purged, and the peer would need another snapshot. So the attempt that has
+//! sent the databases pauses the copy and returns an error. openraft then offers a snapshot at a recent entry, and that
+//! second attempt quickly finishes the copy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,17 +29,19 @@ use crate::member::Member;
 use crate::peer_calls::{PeerCallError, call_peer};
 use crate::time::Deadline;
 
-/// How long a new leader waits to apply what its predecessor has copied. It may be unable to, if its majority needs the receiver.
+/// How long a new leader waits to apply the entries that its predecessor has already copied to the peer. The wait needs
+/// a limit, because the leader can't commit those entries if its majority depends on that peer.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a former leader may take for some chunks, and the pause before it is asked again.
+/// The timeout for a `ReadExport` call, which fetches chunks of a source snapshot from a former leader.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause after a failed `ReadExport` call, before the former leader is asked again.
 const EXPORT_PAUSE: Duration = Duration::from_millis(250);
 
 /// Why an attempt has ended without an installed copy.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CopyError {
-    /// The peer or the link has failed.
+    /// The peer or the connection has failed.
     #[error(transparent)]
     Peer(#[from] PeerError),
     /// This member can't read its data.
@@ -45,21 +49,27 @@ pub(super) enum CopyError {
     Storage(#[from] StorageError),
 }
 
-/// A copy that lacks only its end.
+/// A copy that has sent all databases except the admin database, and keeps its stream open until the next attempt
+/// finishes the copy.
 pub(super) struct PausedCopy {
     exchange: CopyExchange,
     sender: CopySender,
 }
 
-/// One attempt to bring a peer to the entry that openraft has offered, or further.
+/// One attempt to bring a peer to the log entry that openraft has offered, or further.
 pub(super) struct Attempt {
     pub engine: Arc<Engine>,
+    /// The vote under which this member leads.
     pub vote: Vote,
+    /// The last log id of the snapshot that openraft has offered. After a success, openraft replicates the entries
+    /// after this id.
     pub offered: LogId,
 }
 
 impl Attempt {
-    /// Continues the copy of which the peer's `first` answer tells. Returns the peer's vote, or `None` if the copy was paused.
+    /// Starts or resumes a copy on a newly opened stream. `first` is the peer's answer to the `Start` step, with the
+    /// progress that the peer has saved. Returns the peer's vote, or `None` if the copy was paused and stored in
+    /// `peer.paused_copy`.
     pub async fn run(
         &self,
         peer: &mut Peer,
@@ -67,6 +77,7 @@ impl Attempt {
         first: CopyAnswer,
     ) -> Result<Option<Vote>, CopyError> {
         let purged = peer.member.log().and_then(|log| log.purged());
+        // If the log still has all entries after the last one that the peer has applied, the peer needs no copy.
         if let Some(applied) =
             first.applied.as_ref().map(wire::log_id_from_pb).filter(|applied| Some(*applied) >= purged)
         {
@@ -75,6 +86,8 @@ impl Attempt {
         }
         let copy =
             self.send_databases(&peer.member, peer.target, exchange, first.state.unwrap_or_default()).await?;
+        // If the copy has not passed the offered entry, the log after that entry is still kept, so no second attempt is
+        // needed.
         if copy.sender.through() <= self.offered.index {
             return self.finish(&peer.member, copy).await.map(Some);
         }
@@ -82,7 +95,8 @@ impl Attempt {
         Ok(None)
     }
 
-    /// Ends a copy. Returns the peer's vote.
+    /// Sends the remaining writes and the admin database, and waits until the peer has installed the copy. Returns the
+    /// peer's vote.
     pub async fn finish(
         &self,
         member: &Member,
@@ -94,6 +108,8 @@ impl Attempt {
         Ok(vote.map_err(|error| PeerError::Nonsense(error.to_string()))?)
     }
 
+    /// Sends member `receiver` the databases that it lacks according to its saved `state`, except the admin database.
+    /// Returns the copy, which is then ready for `finish`.
     async fn send_databases(
         &self,
         member: &Member,
@@ -106,6 +122,8 @@ impl Attempt {
             databases_there = state.databases.len(),
             "copying the data to a member"
         );
+        // A former leader may have copied entries that this member has not applied yet. Databases that are ahead of
+        // this member would have to be sent again, so try to catch up first. After a timeout, continue anyway.
         drop(
             wait_applied(&self.engine, CopySender::last_index(&state), &Deadline::after(APPLY_TIMEOUT)).await,
         );
@@ -118,8 +136,11 @@ impl Attempt {
         Ok(PausedCopy { exchange, sender })
     }
 
-    /// Sends the log after `previous` to a peer that has installed a copy, but whose answer was lost. openraft would ask for
-    /// snapshots until one succeeds.
+    /// Sends the log entries after `previous`, up to the offered entry, as ordinary appends. Returns the leader's own
+    /// vote after a success, or the peer's vote if that is higher.
+    ///
+    /// This serves a peer that has installed a copy but whose answer was lost. openraft keeps asking for snapshots
+    /// until an attempt succeeds, although the log is enough for that peer.
     async fn send_entries(&self, peer: &mut Peer, mut previous: LogId) -> Result<Vote, CopyError> {
         loop {
             let log = peer.member.log().ok_or(StorageError::Closed)?;
@@ -144,16 +165,23 @@ impl Attempt {
     }
 }
 
-/// What the sender's thread asks of the task that owns the stream.
+/// What the blocking thread of the `CopySender` asks of the async task that owns the stream.
 enum Request {
+    /// Send the step without waiting for its answer.
     Send(Step),
+    /// Send the step, and reply with the peer's answer.
     Call(Step, oneshot::Sender<CopyAnswer>),
+    /// Fetch chunks of a source snapshot from the former leader with this id, and reply with the result of
+    /// `read_export`.
     ReadExport(u64, ReadExportRequest, oneshot::Sender<Option<Vec<CopyChunk>>>),
 }
 
+/// The `CopyLink` of the blocking thread, which forwards each operation to `drive`. All operations fail with
+/// `Cancelled` once `drive` has ended.
 struct Link(mpsc::Sender<Request>);
 
 impl Link {
+    /// Sends the request that `request` builds around a reply channel, and blocks until the reply arrives.
     fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Result<T, StorageError> {
         let (reply, replied) = oneshot::channel();
         self.0.blocking_send(request(reply)).map_err(|_| StorageError::Cancelled)?;
@@ -179,7 +207,8 @@ impl CopyLink for Link {
     }
 }
 
-/// Runs `work` on a thread, and serves its requests. If this future ends first, the thread ends at its next request.
+/// Runs `work` on a blocking thread, carries out the thread's requests on `exchange`, and returns the result of `work`.
+/// If this future fails or is dropped first, the thread ends at its next request.
 async fn drive<T: Send + 'static>(
     member: &Member,
     exchange: &mut CopyExchange,
@@ -190,6 +219,7 @@ async fn drive<T: Send + 'static>(
     loop {
         let request = tokio::select! {
             request = queue.recv() => request,
+            // Keep reading answers while the thread is busy, so that the window opens and a failed peer is noticed.
             answer = exchange.answer(), if exchange.is_waiting() => {
                 answer?;
                 continue;
@@ -204,19 +234,22 @@ async fn drive<T: Send + 'static>(
             Some(Request::ReadExport(source, request, reply)) => {
                 drop(reply.send(read_export(member, source, request).await))
             }
+            // `work` has returned and dropped its `Link`.
             None => break,
         }
     }
     Ok(thread.await.map_err(|error| StorageError::io("send a copy", std::io::Error::other(error)))??)
 }
 
+/// Fetches the next chunks of a source snapshot from the former leader `source`. Returns an empty list if the source
+/// snapshot is gone for good. Returns `None`, after a pause, if the call failed and may be retried.
 async fn read_export(member: &Member, source: u64, request: ReadExportRequest) -> Option<Vec<CopyChunk>> {
     let call = |channel, request| async move {
         RaftClient::new(channel).max_decoding_message_size(MAX_PEER_MESSAGE_BYTES).read_export(request).await
     };
     match call_peer(member, source, EXPORT_TIMEOUT, request, call).await {
         Ok(answer) => Some(answer.chunks),
-        // The member was removed from the replica set.
+        // A former leader without a known address was removed from the replica set, and its source snapshot with it.
         Err(PeerCallError::Address(_)) => Some(Vec::new()),
         Err(PeerCallError::Silent(_) | PeerCallError::Refused(_)) => {
             sleep(EXPORT_PAUSE).await;

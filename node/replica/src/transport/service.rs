@@ -1,4 +1,4 @@
-//! Answers the other members.
+//! The gRPC service that answers the Raft calls of other members.
 
 use std::sync::Arc;
 
@@ -18,44 +18,56 @@ use super::{convert, receive_append, receive_snapshot, stored_votes};
 use crate::condition::NotServing;
 use crate::member::{Member, Serving};
 
-/// The service `coffer.internal.v1.Raft` of a member.
+/// A member's implementation of the gRPC service `coffer.internal.v1.Raft`.
 pub struct RaftService {
     member: Arc<Member>,
     snapshots: SnapshotSlot,
 }
 
-/// The slot for the single snapshot that can be received at a time.
+/// Ensures that only one snapshot or copy is received at a time.
 #[derive(Default)]
 struct SnapshotSlot {
+    /// Cancels the most recent transfer.
     current: Mutex<CancellationToken>,
+    /// Held while a transfer runs. A new transfer cancels the previous one, and waits here until that has stopped
+    /// writing.
     busy: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl RaftService {
-    /// The service of `member`.
+    /// Creates the service for `member`.
     pub fn new(member: Arc<Member>) -> Self {
         Self { member, snapshots: SnapshotSlot::default() }
     }
 
+    /// Checks that the call is addressed to this member, and returns the caller's member id.
     fn admit<T>(&self, request: &Request<T>) -> Result<u64, Status> {
         admit(&self.member, request)
     }
 
+    /// Returns the running Raft and engine, or `UNAVAILABLE` with the reason if this member is not serving.
     fn serving(&self) -> Result<Arc<Serving>, Status> {
         self.member.serving().map_err(|NotServing { state, reason }| {
             Status::unavailable(format!("this member is {state}: {reason}"))
         })
     }
 
-    /// Cancels the snapshot that is being received, and returns what cancels the next one. A leader that sends again has abandoned
-    /// its last attempt, and a new leader has a newer snapshot.
+    /// Cancels the snapshot or copy that is being received, if any, and returns the cancellation token for the new
+    /// transfer. The token is also cancelled when this member drains.
+    ///
+    /// The earlier transfer is obsolete: a leader that sends again has abandoned its last attempt, and a new leader has
+    /// newer data.
     fn replace_snapshot(&self) -> CancellationToken {
         let cancel = self.member.draining().child_token();
         std::mem::replace(&mut *self.snapshots.current.lock(), cancel.clone()).cancel();
         cancel
     }
 
-    /// The vote request in a message, if the caller requests a vote for itself.
+    /// Converts a vote or pre-vote request of member `from` for Raft, and records the candidate's stamp for the
+    /// rollback check.
+    ///
+    /// # Errors
+    /// The message has no vote, or the vote is already committed or is for a member other than the caller.
     fn vote_request(&self, from: u64, message: &pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, Status> {
         let request = convert::vote_request_from_pb(message)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -69,7 +81,12 @@ impl RaftService {
     }
 }
 
-/// Who calls, if the call is for this member: the first thing that every call between members does.
+/// Checks that a call is addressed to `member` in its replica set, and returns the caller's member id. Every handler of
+/// a call between members does this first.
+///
+/// # Errors
+/// `PERMISSION_DENIED` if the metadata is missing or names another replica set. `FAILED_PRECONDITION` if the call is
+/// for another member, or the caller has this member's id.
 pub fn admit<T>(member: &Member, request: &Request<T>) -> Result<u64, Status> {
     Route::check(member.identity(), request.metadata()).map_err(|error| {
         tracing::warn!(%error, "a call between members was refused");
@@ -77,6 +94,7 @@ pub fn admit<T>(member: &Member, request: &Request<T>) -> Result<u64, Status> {
     })
 }
 
+/// Converts an error in a call's metadata into the gRPC status for the caller.
 fn refuse(error: &RouteError) -> Status {
     match error {
         RouteError::Missing(_) | RouteError::OtherCluster { .. } => {
@@ -127,7 +145,8 @@ impl RaftRpc for RaftService {
         request: Request<Streaming<pb::StoredVoteRequest>>,
     ) -> Result<Response<Self::StoredVoteStream>, Status> {
         self.admit(&request)?;
-        // Before that, the recall has not shown that the vote is this member's latest.
+        // Answer only while serving. Before that, the rollback check has not confirmed that the stored vote is this
+        // member's latest.
         self.serving()?;
         Ok(Response::new(stored_votes::answers(self.member.clone(), request.into_inner())))
     }
@@ -137,10 +156,14 @@ impl RaftRpc for RaftService {
         request: Request<Streaming<pb::CopyStep>>,
     ) -> Result<Response<Self::CopyStream>, Status> {
         let from = self.admit(&request)?;
+        // Validate the leader's vote before cancelling the current transfer, so that a deposed leader can't interrupt
+        // its successor's copy.
         let copy = IncomingCopy::accept(self.serving()?, from, request.into_inner()).await?;
         Ok(Response::new(copy.spawn(self.snapshots.busy.clone(), self.replace_snapshot())))
     }
 
+    /// Returns the next chunks of a source snapshot that this member made while it was the leader, so that the new
+    /// leader can finish sending a half-copied database.
     async fn read_export(
         &self,
         request: Request<pb::ReadExportRequest>,
@@ -155,6 +178,7 @@ impl RaftRpc for RaftService {
         }
     }
 
+    /// Receives a view of all databases, which release 0.2.0 and earlier send instead of a copy.
     async fn snapshot(
         &self,
         request: Request<Streaming<pb::SnapshotMessage>>,
@@ -162,14 +186,14 @@ impl RaftRpc for RaftService {
         let from = self.admit(&request)?;
         let serving = self.serving()?;
         let cancel = self.replace_snapshot();
-        let place = Arc::new(self.snapshots.busy.clone().lock_owned().await);
+        let slot = Arc::new(self.snapshots.busy.clone().lock_owned().await);
         let response = receive_snapshot::receive(
             serving.engine.clone(),
             &serving.raft,
             from,
             request.into_inner(),
             &cancel,
-            place,
+            slot,
         )
         .await?;
         Ok(Response::new(response))
@@ -187,7 +211,9 @@ impl RaftRpc for RaftService {
         if !leader.committed || leader.leader_id.voted_for != from {
             return Err(Status::failed_precondition("only an elected leader can transfer leadership"));
         }
-        // It would be gone before it had led. What is meant for another member is passed on: it ends the leader's lease here.
+        // A stopping member refuses to become the leader, because it would exit right after the election. A transfer to
+        // another member still goes to Raft: it ends the old leader's lease here, so that this member can vote for the
+        // successor.
         if self.member.is_stopping() && *request.to_node_id() == self.member.identity().member_id.0 {
             return Ok(Response::new(pb::TransferLeaderResponse { accepted: false }));
         }
@@ -195,6 +221,8 @@ impl RaftRpc for RaftService {
         Ok(Response::new(pb::TransferLeaderResponse { accepted: result.is_ok() }))
     }
 
+    /// Returns what this member has recorded about the caller, for the caller's rollback check. Unlike the other calls,
+    /// this one is answered before this member serves, so that a cold start doesn't deadlock.
     async fn recall(
         &self,
         request: Request<pb::RecallRequest>,
@@ -202,12 +230,13 @@ impl RaftRpc for RaftService {
         let from = self.admit(&request)?;
         let about = request.get_ref().member_id;
         if about != from {
-            return Err(Status::failed_precondition("a member asks what is remembered of itself"));
+            return Err(Status::failed_precondition("a member may ask only for the record about itself"));
         }
         Ok(Response::new(self.member.peer_record(about).into()))
     }
 }
 
+/// Converts a fatal error of Raft into the `UNAVAILABLE` status for the caller.
 pub(super) fn stopped(error: &dyn std::error::Error) -> Status {
     Status::unavailable(format!("Raft has stopped: {error}"))
 }

@@ -1,4 +1,8 @@
-//! Answers openraft's requests to send a snapshot: with a copy, or with a whole view during a rolling upgrade.
+//! Handles openraft's requests to send a snapshot to a peer.
+//!
+//! Normally the peer gets a *copy*, which sends one database at a time and can be resumed (`send_copy.rs`). During a
+//! rolling upgrade, a peer of release 0.2.0 or earlier gets a *view* instead: all databases as of one log entry
+//! (`send_snapshot.rs`).
 
 use std::time::Duration;
 
@@ -18,16 +22,21 @@ use super::peer_error::PeerError;
 use super::send_copy::{Attempt, CopyError};
 use super::send_snapshot;
 
-/// Snapshots that were sent; label `outcome` (`installed`, `cancelled`, `failed`).
+/// The name of the metric that counts attempts to send a snapshot. Its label `outcome` is `installed`, `cancelled` or
+/// `failed`.
 pub const SNAPSHOTS_SENT: &str = "coffer_snapshots_sent_total";
 
-/// The pause after a failed attempt, which looks at every database on both members. openraft would often try again at once.
+/// The fixed part of the pause after a failed attempt at a copy. openraft would often retry at once, and each attempt
+/// examines every database on both members.
 const PAUSE: Duration = Duration::from_millis(250);
+/// What each database adds to the pause after a failed attempt at a copy.
 const PAUSE_PER_DATABASE: Duration = Duration::from_micros(500);
 
 impl NetSnapshot<TypeConfig> for Peer {
     type SnapshotData = SnapshotSource;
 
+    /// Makes one attempt to bring the peer up to `snapshot` or beyond, and returns the peer's vote. `cancel` resolves
+    /// when openraft no longer needs the transfer.
     async fn full_snapshot(
         &mut self,
         vote: Vote,
@@ -39,7 +48,7 @@ impl NetSnapshot<TypeConfig> for Peer {
             closed = cancel => Err(closed.into()),
             sent = self.send_snapshot(vote, snapshot, option.hard_ttl()) => sent,
         };
-        // A paused copy needs another attempt, but has not failed.
+        // A paused copy returns an error so that openraft makes another attempt. It is not counted as a failure.
         let sent = sent.transpose().ok_or(PeerError::Ended { unanswered: 0 })?;
         let outcome = match &sent {
             Ok(_) => "installed",
@@ -52,14 +61,17 @@ impl NetSnapshot<TypeConfig> for Peer {
 }
 
 impl Peer {
-    /// Returns the peer's vote, or `None` if a copy was paused. The peer may be silent for as long as `limit`.
+    /// Sends a copy, finishes a paused copy, or falls back to a view. Returns the peer's vote, or `None` if the copy
+    /// was paused and needs another attempt. `limit` is how long the peer may be silent during a copy
+    /// (`raft.snapshot_timeout`).
     async fn send_snapshot(
         &mut self,
         vote: Vote,
         snapshot: Snapshot,
         limit: Duration,
     ) -> Result<Option<Vote>, StreamingError<TypeConfig>> {
-        // A copy follows the log by its sections, which the log has only once all members know them.
+        // A copy forwards new writes as the sections of log entries. Entries have sections only once `Feature::Effects`
+        // is in force, so until then a view is sent.
         let serving = self.member.serving().ok().filter(|serving| serving.features().has(Feature::Effects));
         let may_be_older = serving.as_ref().is_some_and(|serving| !serving.features().has(Feature::Copies));
         let (Some(engine), Some(offered)) =
@@ -68,13 +80,15 @@ impl Peer {
             return self.send_view(vote, snapshot).await;
         };
         let attempt = Attempt { engine, vote, offered };
-        // A copy doesn't read the offered view, whose pins would keep databases open and their old data on the disk.
+        // A copy doesn't read the view that openraft has offered, so both branches drop the view early. Its pins would
+        // keep databases open, and their old data on the disk, for the whole transfer.
         let result = if let Some(copy) = self.paused_copy.take() {
             drop(snapshot);
             attempt.finish(&self.member, *copy).await.map(Some)
         } else {
             let opened = CopyExchange::open(self.stub()?, &self.route, &vote, limit).await;
-            // With logins, release 0.2.0 says that nobody has the right to a call that it doesn't know.
+            // A peer without the `Copy` call answers `UNIMPLEMENTED`. But if logins are on, release 0.2.0 answers an
+            // unknown call with `PERMISSION_DENIED`.
             let is_unknown =
                 |code| code == Code::Unimplemented || (code == Code::PermissionDenied && may_be_older);
             if matches!(&opened, Err(PeerError::Status(status)) if is_unknown(status.code())) {
@@ -92,9 +106,12 @@ impl Peer {
         };
         attempt.engine.copies().note_failure(self.target, error.to_string());
         let pause = PAUSE + PAUSE_PER_DATABASE * attempt.engine.databases().count() as u32;
+        // Don't keep the engine alive during the pause.
         drop(attempt);
         let error = match error {
             CopyError::Peer(error) => error,
+            // These errors are temporary, or this member is stopping, so openraft should retry. Any other storage error
+            // stops Raft.
             CopyError::Storage(
                 StorageError::Busy(_) | StorageError::Closed | StorageError::DatabaseNotFound(_),
             ) => PeerError::Ended { unanswered: 1 },
@@ -104,12 +121,15 @@ impl Peer {
         Err(error.into())
     }
 
+    /// Sends the view in `snapshot` with the `Snapshot` call of release 0.2.0, and returns the peer's vote. Never
+    /// returns `Ok(None)`.
     async fn send_view(
         &self,
         vote: Vote,
         snapshot: Snapshot,
     ) -> Result<Option<Vote>, StreamingError<TypeConfig>> {
-        // A member that has begun to stop can't make a copy, and a view would replace what the peer has saved of one.
+        // Once a stopping member has ceased to serve, `send_snapshot` falls back to a view even for a peer that knows
+        // copies. That view would replace the partial copy that the peer has saved.
         if self.member.is_stopping() || self.member.draining().is_cancelled() {
             return Err(PeerError::from(tonic::Status::unavailable("this member is stopping")).into());
         }

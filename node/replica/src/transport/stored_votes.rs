@@ -1,4 +1,7 @@
-//! Both ends of the stream on which a leader asks a peer for its stored vote, before linearizable reads.
+//! Both ends of the `StoredVote` stream, on which a leader asks a peer for the vote on the peer's disk.
+//!
+//! If a majority still has the leader's vote on disk after a read has arrived, no later leader had been elected by
+//! then, so the read is linearizable (see `read_index`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +21,17 @@ use tonic::{Status, Streaming};
 use super::route::Route;
 use crate::member::Member;
 
-/// How long a peer that took no stream is left alone.
+/// How long to wait after a stream could not be opened, before trying again.
 const BACKOFF: Duration = Duration::from_secs(1);
 
-/// Never ends. Each item is asked for when it is first polled: whom the peer's stored vote is for, or `None` if it didn't answer.
+/// An endless stream of one peer's stored votes. Polling for an item sends a new question to the peer. The item is the
+/// leader that the peer's stored vote is for, or `None` if the peer could not be asked or has no vote.
+///
+/// The stream has no timeout of its own: the caller must limit its wait.
 pub type StoredVotes = BoxStream<'static, Option<LeaderId>>;
 
-/// Those of member `target`, which the replica set knows at `address`.
+/// Returns the stream of the stored votes of member `target`, whose address in the membership is `address`. The gRPC
+/// stream is opened at the first poll.
 pub fn stored_votes(member: &Member, target: u64, address: &str) -> StoredVotes {
     let link = Link {
         channel: member.peer_channel(target, address).ok(),
@@ -35,7 +42,8 @@ pub fn stored_votes(member: &Member, target: u64, address: &str) -> StoredVotes 
     stream::unfold(link, |mut link| async move { Some((link.ask().await, link)) }).boxed()
 }
 
-/// Answers a leader's `questions`.
+/// Answers each of a leader's `questions` with the vote that is on this member's stable storage at that moment. The
+/// answers end when this member drains.
 pub(super) fn answers(
     member: Arc<Member>,
     questions: Streaming<pb::StoredVoteRequest>,
@@ -45,15 +53,20 @@ pub(super) fn answers(
     questions.map_ok(move |_| pb::StoredVoteResponse { vote: vote() }).take_until(draining).boxed()
 }
 
+/// The leader's connection to one peer for `StoredVote` questions.
 struct Link {
+    /// `None` if the peer's address is invalid.
     channel: Option<Channel>,
     route: Route,
-    /// A stream with no question under way.
+    /// The two halves of the open stream, while no question is outstanding.
     open: Option<(mpsc::Sender<pb::StoredVoteRequest>, Streaming<pb::StoredVoteResponse>)>,
+    /// The earliest time for the next attempt to open a stream.
     retry_at: Instant,
 }
 
 impl Link {
+    /// Asks the peer which leader its stored vote is for, after opening a stream if necessary. Returns `None` if the
+    /// call fails, during the backoff after a failed opening, or if the peer has no vote.
     async fn ask(&mut self) -> Option<LeaderId> {
         if self.open.is_none() && self.retry_at <= Instant::now() {
             let (questions, outgoing) = mpsc::channel(1);
@@ -63,6 +76,7 @@ impl Link {
                 Err(_) => self.retry_at = Instant::now() + BACKOFF,
             }
         }
+        // The stream is put back only after the answer has arrived, so a failed stream is never reused.
         let (questions, mut answers) = self.open.take()?;
         questions.try_send(pb::StoredVoteRequest {}).ok()?;
         let answer = answers.message().await.ok()??;

@@ -1,4 +1,4 @@
-//! Appends and votes to peers that misbehave.
+//! Tests of appends, heartbeats and votes that are sent to misbehaving peers.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn matched(index: u64) -> Does {
     Does::Answer(pb::append_response::Result::Matched(pb::AppendMatched { log_id: Some(pb_log_id(index)) }))
 }
 
-/// A heartbeat that appends nothing after `index`.
+/// An append request without entries, whose `prev_log_id` is at `index`.
 fn request(index: u64) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest {
         vote: vote_from_pb(&pb::RecordVote { term: 1, member_id: 1, committed: true }),
@@ -42,7 +42,8 @@ fn option() -> RPCOption {
     RPCOption::new(Duration::from_secs(2))
 }
 
-/// The answers to appends after the indexes 1 to `count`; `stays` keeps the stream open after them.
+/// Sends a fake peer `count` empty appends, with the previous indexes 1 to `count`, and collects the answers. With
+/// `stays`, the request stream stays open after the last append.
 async fn answers(behaviour: Behaviour, count: u64, stays: bool) -> Vec<Item> {
     let mut peer = fake_peer(behaviour).await;
     let requests = stream::iter((1..=count).map(request));
@@ -127,14 +128,14 @@ async fn an_absent_peer_is_unreachable_and_grants_nothing() {
     assert!(pauses.is_sorted() && pauses[5] <= Duration::from_millis(500), "{pauses:?}");
 }
 
-/// One heartbeat as openraft sends it: with its own stream.
+/// Sends one heartbeat as openraft does, in a `stream_append` call of its own, and collects the answers.
 async fn heartbeat(peer: &mut Peer, index: u64) -> Vec<Item> {
     peer.stream_append(stream::iter([request(index)]), option()).await.unwrap().collect().await
 }
 
 #[tokio::test]
 async fn heartbeats_share_a_stream_until_it_ends() {
-    // The number of a request within its stream is what is acknowledged.
+    // The peer acknowledges each request's position in its stream, which shows whether the stream was reused.
     let mut peer =
         fake_peer(|number, _| if number < 2 { matched(number as u64 + 1) } else { Does::Ends }).await;
     peer = peer.for_heartbeats();
@@ -145,7 +146,7 @@ async fn heartbeats_share_a_stream_until_it_ends() {
             answers.into_iter().map(|answer| answer.unwrap().unwrap().unwrap().index).collect::<Vec<_>>(),
         );
     }
-    // The third finds the stream ended, and is sent again on a new one.
+    // The peer ends each stream at its third heartbeat, which is then retried on a new stream.
     assert_eq!(seen, [[1], [2], [1], [2], [1]]);
 }
 

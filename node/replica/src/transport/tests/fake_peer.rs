@@ -1,4 +1,4 @@
-//! A peer that does what a test wants.
+//! A gRPC server that plays a peer, and answers appends as a test prescribes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use crate::transport::Peer;
 
 type Answer = pb::append_response::Result;
 
-/// What a fake peer does with the n-th append of a stream.
+/// Decides how a fake peer reacts to an append, given the append's position in its stream (from 0) and its message.
 pub type Behaviour = fn(usize, pb::AppendRequest) -> Does;
 
-/// What a fake peer does.
+/// A fake peer's reaction to one append: it answers, ends the stream, or never answers.
 pub enum Does {
     Answer(Answer),
     Ends,
@@ -31,7 +31,7 @@ pub enum Does {
 
 struct FakePeer(Behaviour);
 
-/// Starts a fake peer and makes a client of it; the client's member has no log.
+/// Starts a fake peer on a local port, and returns a client for it. The client's own member has no log.
 pub async fn fake_peer(behaviour: Behaviour) -> Peer {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

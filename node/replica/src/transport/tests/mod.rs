@@ -1,4 +1,4 @@
-//! The peer client with misbehaving peers.
+//! Tests of the Raft client against peers that misbehave.
 
 mod appends;
 mod fake_peer;

@@ -1,4 +1,4 @@
-//! A snapshot to a peer that takes nothing.
+//! Tests of sending a snapshot to a peer that never answers or is unreachable.
 
 use std::time::Duration;
 
