@@ -1,29 +1,36 @@
-//! The public keys that a member has verified, and the decisions that follow from them. Pure.
+//! The public peer keys that a member has verified, and the rules for admitting peers and learning new keys. Pure code,
+//! without I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_proto::internal::v1::{PeerKeyRecord, PeerKeys, SeenMember};
 use coffer_tls::PublicKey;
 
-/// Keys that are kept. A replica set has at most 15 members; the rest belong to removed ones.
+/// The limit on stored peer keys. A replica set has at most 15 members, so the remaining keys belong to removed
+/// members.
 const MAX_KEYS: usize = 64;
 
-/// Present and former members that are remembered; the oldest make room.
+/// The limit on remembered current and former members. Beyond it, the members with the lowest log index are evicted.
 const MAX_SEEN: usize = 256;
 
-/// What a member knows.
+/// What one member knows about peer keys: its own key, the verified keys of its peers, whether keys are required, and
+/// who has ever been a member.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KnownKeys {
-    /// Its own key; `None` until it is unsealed.
+    /// This member's own key, or `None` until the member is unsealed.
     pub(super) own: Option<PeerKeyRecord>,
+    /// The one accepted key of each peer, by member id.
     peers: BTreeMap<u64, PeerKeyRecord>,
+    /// Whether a peer must prove its accepted key to exchange data.
     is_required: bool,
-    /// For each, the log index of a committed membership that has it.
+    /// For each current or former member's id, the log index of a committed membership that includes the member.
     seen: BTreeMap<u64, u64>,
 }
 
 impl KnownKeys {
-    /// What a member with encryption off has stored admits nobody: anybody could have written it.
+    /// Builds the state of an unsealed member from its `own` key and what its log has `stored`. With encryption off,
+    /// the stored keys and the requirement are ignored, because anybody with access to the disk could have written
+    /// them.
     pub(super) fn new(own: PeerKeyRecord, stored: PeerKeys) -> Self {
         let mut known = Self { own: Some(own), ..Self::default() };
         known.note_seen(stored.seen);
@@ -34,22 +41,23 @@ impl KnownKeys {
         known
     }
 
-    /// Whether this member has a customer key to test its peers with.
+    /// Whether this member verifies its peers' keys. That takes a customer key for the challenge, so the member must be
+    /// encrypted and unsealed.
     pub fn verifies(&self) -> bool {
         self.own.as_ref().is_some_and(|own| own.master_version != 0)
     }
 
-    /// Whether a certificate alone is refused.
+    /// Whether peers must prove a verified key to exchange data. If false, a member's certificate is enough.
     pub fn is_required(&self) -> bool {
         self.is_required
     }
 
-    /// Whether a key of `member` was verified.
+    /// Whether this member has a verified key of `member`.
     pub fn knows(&self, member: u64) -> bool {
         self.peers.contains_key(&member)
     }
 
-    /// What is kept in the log.
+    /// Returns the record to store in the log, which has everything except this member's own key.
     pub fn stored(&self) -> PeerKeys {
         PeerKeys {
             keys: self.peers.values().cloned().collect(),
@@ -58,13 +66,14 @@ impl KnownKeys {
         }
     }
 
-    /// Whether `member` was one before the membership at `index`. A member that lags knows nothing of that for a leader
-    /// that joined meanwhile.
+    /// Whether `member` is known to have been in a membership before log index `index`. This distinguishes a removed
+    /// member from a leader that joined while this member lagged: both are missing from the applied membership.
     pub(super) fn was_member_before(&self, member: u64, index: u64) -> bool {
         self.seen.get(&member).is_some_and(|seen| *seen < index)
     }
 
-    /// Remembers members beyond their removal.
+    /// Records current or former members, so that they are recognized after their removal. A member that is already
+    /// recorded keeps its log index.
     pub(super) fn note_seen(&mut self, members: impl IntoIterator<Item = SeenMember>) {
         for SeenMember { member_id, index } in members.into_iter().take(MAX_SEEN) {
             self.seen.entry(member_id).or_insert(index);
@@ -76,17 +85,21 @@ impl KnownKeys {
         }
     }
 
-    /// What peers are told.
+    /// Returns the statement that this member signs and sends to its peers: the stored record plus its own key.
     pub(super) fn statement(&self) -> PeerKeys {
         let mut statement = self.stored();
         statement.keys.extend(self.own.clone());
         statement
     }
 
-    /// Whether `member` may send and get data on a connection on which it has proven the keys `shown`; `None` for a
-    /// version without such keys. The error says what it lacks.
+    /// Checks that `member` may send and receive data on a connection. `shown` has the keys that the member has proven
+    /// on that connection, and is `None` if the member's release has no peer keys.
+    ///
+    /// # Errors
+    /// Why the member is refused, as a sentence without its subject.
     pub(super) fn admits(&self, member: u64, shown: Option<&[PublicKey]>) -> Result<(), &'static str> {
         match shown {
+            // A peer that supports keys but proves none is refused even before keys are required.
             Some([]) => Err("is sealed, or has only a member's certificate"),
             Some(shown) if self.is_among(member, shown) => Ok(()),
             _ if !self.is_required => Ok(()),
@@ -95,14 +108,17 @@ impl KnownKeys {
         }
     }
 
-    /// Whether nothing is left to test about `key`.
+    /// Whether `key` needs no further verification: it is its member's accepted key, or this member verifies nobody.
     pub(super) fn accepts(&self, key: &PeerKeyRecord) -> bool {
         !self.verifies()
             || self.peers.get(&key.member_id).is_some_and(|known| known.public_key == key.public_key)
     }
 
-    /// Takes in a `statement` of `from`, if a known key of it is among its `signers`. What it says of others counts only
-    /// if it is one of the `members`.
+    /// Adopts the `statement` of member `from`, provided that the accepted key of `from` is among the statement's
+    /// `signers`. This is how a replaced key confirms its successor, and a peer the key of a new member, without KMS.
+    ///
+    /// If `from` is not one of the current `members`, only its own key is adopted, so that a removed member can't
+    /// introduce keys for others.
     pub(super) fn learn(
         &mut self,
         from: u64,
@@ -113,6 +129,7 @@ impl KnownKeys {
         if !self.is_among(from, signers) {
             return;
         }
+        // Only a newer key replaces a known key, so an outdated statement can't bring back a replaced key.
         let order = |key: &PeerKeyRecord| (key.incarnation, key.master_version);
         let is_member = members.contains(&from);
         for key in statement.keys.iter().filter(|key| is_member || key.member_id == from).take(MAX_KEYS + 1) {
@@ -126,24 +143,27 @@ impl KnownKeys {
         }
     }
 
-    /// Makes `key` the only accepted one of its member.
+    /// Makes `key` the only accepted key of its member. Does nothing for a key with this member's own id, or if this
+    /// member verifies nobody. Beyond `MAX_KEYS`, evicts the key of a peer that is not among the current `members`.
     pub(super) fn pin(&mut self, key: &PeerKeyRecord, members: &BTreeSet<u64>) {
         if self.accepts(key) || self.own.as_ref().is_some_and(|own| own.member_id == key.member_id) {
             return;
         }
         self.peers.insert(key.member_id, key.clone());
         if self.peers.len() > MAX_KEYS {
-            // Ids ascend, so this one has left first.
+            // Member ids are assigned in ascending order, so this finds the oldest removed member. If all keys belong
+            // to current members, the new key is dropped instead.
             let removed = self.peers.keys().copied().find(|id| !members.contains(id));
             self.peers.remove(&removed.unwrap_or(key.member_id));
         }
     }
 
-    /// Refuses a certificate alone from now on.
+    /// Requires verified keys from now on, if this member can verify keys.
     pub(super) fn require(&mut self) {
         self.is_required = self.verifies();
     }
 
+    /// Whether the accepted key of `member` is one of `keys`. False if no key of `member` is known.
     fn is_among(&self, member: u64, keys: &[PublicKey]) -> bool {
         self.peers.get(&member).is_some_and(|known| keys.iter().any(|key| known.public_key == key[..]))
     }
@@ -221,13 +241,13 @@ mod tests {
 
     #[test]
     fn former_members_are_remembered_and_told_but_only_members_are_believed() {
-        let mut reported = KnownKeys::new(key(2, 1), PeerKeys::default());
-        reported
+        let mut peer = KnownKeys::new(key(2, 1), PeerKeys::default());
+        peer
             .note_seen([(3, 10), (3, 20), (4, 30)].map(|(member_id, index)| SeenMember { member_id, index }));
         let mut known = KnownKeys::new(key(1, 1), keys(&[key(2, 1)], true));
-        known.learn(2, &reported.statement(), &[public(2, 1)], &[].into());
+        known.learn(2, &peer.statement(), &[public(2, 1)], &[].into());
         assert!(!known.was_member_before(3, 20));
-        known.learn(2, &reported.statement(), &[public(2, 1)], &[2].into());
+        known.learn(2, &peer.statement(), &[public(2, 1)], &[2].into());
         let mut known = KnownKeys::new(key(1, 1), known.stored());
         assert_eq!([3, 4, 5].map(|member| known.was_member_before(member, 20)), [true, false, false]);
         known.note_seen((100..400).map(|id| SeenMember { member_id: id, index: id }));

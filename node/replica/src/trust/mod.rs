@@ -1,14 +1,18 @@
-//! Which peers may send and get data: those that prove, on each connection, a key that only the customer key unseals.
+//! Decides which peers may send and receive data: those that prove, on each connection, that they hold their *peer
+//! key*. A member derives that key from its master key, so only an unsealed member has it.
 //!
-//! A member's certificate is readable on its disk, so it shows only who is calling. `coffer_access` has the exchange by
-//! which members verify each other's keys; here is its result.
+//! A member's certificate and its private key are readable on a stolen disk, so they show only who is calling.
+//! `coffer_access` runs the exchange by which members verify each other's peer keys. This module keeps the result, and
+//! checks connections against it.
 //!
 //! Invariants:
 //! - Admitting a connection never needs KMS.
-//! - A key becomes known only by a challenge under the customer key, or by the signature of a known key.
-//! - A member that has applied a removal knows of it without a leader, and after a restart.
-//! - Keys are required from the moment that all members had one, and then for as long as this member is encrypted.
-//!   Before that, a member of an earlier version may be in the replica set.
+//! - A peer key becomes known only if its owner answers a challenge under the customer key, or if a known key signs it.
+//! - A member that has applied the removal of a peer recognizes that peer as removed without a leader, and after a
+//!   restart.
+//! - Peer keys are required from the moment that all members had a verified key, and then for as long as this member is
+//!   encrypted. Until then a certificate is enough, because the replica set may have a member of a release without peer
+//!   keys.
 
 mod known_keys;
 
@@ -27,46 +31,53 @@ pub use known_keys::KnownKeys;
 
 use crate::member::MemberIdentity;
 
-/// What a peer must show before it is called.
+/// What a peer must prove in the TLS handshake before this member sends it a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Showing {
-    /// Its certificate: the call contains no data, and a sealed member answers it.
+    /// Only the peer's certificate. For calls that carry no data, and that a sealed member answers too.
     Certificate,
-    /// Any key: it is unsealed, and of a version that has keys.
+    /// Any peer key, verified or not, which shows that the peer is unsealed and that its release has peer keys. For the
+    /// exchange that verifies keys.
     AnyKey,
-    /// All that it needs to get data.
+    /// Whatever [`PeerTrust::admits`] requires: the peer's verified key, once keys are required. For calls that carry
+    /// data.
     VerifiedKey,
 }
 
-/// Which peers may send and get data: those that prove, on each connection, a key that only the customer key unseals.
+/// Holds this member's peer key and the verified keys of its peers, and decides from them which connections may carry
+/// data.
 pub struct PeerTrust {
     identity: MemberIdentity,
-    /// The certificates, and whether peers are called with them.
+    /// The TLS configuration, and whether outgoing calls to peers use TLS. Unset if the member has no TLS.
     tls: OnceLock<(Arc<MemberTls>, bool)>,
+    /// The known keys. Subscribers are notified of changes, so that they can store the keys and send them to peers.
     known: watch::Sender<KnownKeys>,
 }
 
-/// A statement whose sender holds the key that it calls its own.
+/// A peer's statement of its own key and of the keys that it has verified. The signature shows that the peer holds the
+/// key that it presents as its own, but that key is not necessarily trusted yet.
 pub struct Claim {
-    /// That key.
+    /// The key that the sender presents as its own.
     pub key: PeerKeyRecord,
     statement: PeerKeys,
+    /// All keys with a valid signature of the statement. Besides `key`, these can be the sender's earlier keys.
     signers: Vec<PublicKey>,
 }
 
 impl Claim {
-    /// Whether the sender requires keys.
+    /// Whether the sender refuses data to peers that have only a certificate.
     pub fn requires_keys(&self) -> bool {
         self.statement.required
     }
 }
 
 impl PeerTrust {
+    /// Creates the state of a sealed member, which knows no keys until [`Self::start`].
     pub(crate) fn new(identity: MemberIdentity) -> Arc<Self> {
         Arc::new(Self { identity, tls: OnceLock::new(), known: watch::Sender::default() })
     }
 
-    /// Sets the certificates, and whether peers are called with them.
+    /// Sets the TLS configuration, and whether outgoing calls to peers use TLS. Only the first call has an effect.
     pub fn set_tls(&self, tls: Arc<MemberTls>, calls_with_tls: bool) {
         // Set once, at the start, before the first peer is called.
         let _ = self.tls.set((tls, calls_with_tls));
@@ -77,20 +88,22 @@ impl PeerTrust {
         self.tls.get().is_some_and(|(_, calls)| *calls)
     }
 
-    /// Loads the known keys and shows this member's own. Call it after the start is counted, and before Raft runs.
-    /// Blocks.
+    /// Loads the known keys from the log, and derives this member's own peer key, which it proves on new connections
+    /// from now on. Call this after the incarnation was incremented, because peers order a member's keys by
+    /// incarnation, and before Raft runs. Blocks.
     ///
     /// # Errors
-    /// The system has no memory for a key.
+    /// The system has no memory or randomness for a key.
     pub fn start(&self, keyring: &Keyring, log: &LogStore) -> Result<(), KeystoreError> {
         self.known.send_replace(KnownKeys::new(self.show(keyring)?, log.peer_keys()));
         Ok(())
     }
 
-    /// Shows the key of a new master key, if there is one. Blocks.
+    /// Derives a new peer key if the master key's version has changed, and proves that key on new connections. Does
+    /// nothing before [`Self::start`]. Blocks.
     ///
     /// # Errors
-    /// The system has no memory for a key.
+    /// The system has no memory or randomness for a key.
     pub fn follow_master_key(&self, keyring: &Keyring) -> Result<(), KeystoreError> {
         let version = keyring.wrap_info().map_or(0, |wrap| wrap.version.0);
         if self.own().is_some_and(|own| own.master_version != version) {
@@ -100,25 +113,27 @@ impl PeerTrust {
         Ok(())
     }
 
-    /// Follows what this member knows.
+    /// Subscribes to the known keys and their changes.
     pub fn watch(&self) -> watch::Receiver<KnownKeys> {
         self.known.subscribe()
     }
 
-    /// This member's key; `None` until [`Self::start`].
+    /// Returns this member's public peer key, or `None` before [`Self::start`].
     pub fn own(&self) -> Option<PeerKeyRecord> {
         self.known.borrow().own.clone()
     }
 
-    /// Whether the other end of a connection may send and get data.
+    /// Checks that the other end of a connection may send and receive data, given the certificate and keys that it has
+    /// presented.
     ///
     /// # Errors
-    /// What it lacks, as a predicate.
+    /// Why the peer is refused, as a sentence without its subject, such as "is not a member".
     pub fn admits(&self, peer: &Presented) -> Result<(), &'static str> {
         self.known.borrow().admits(peer.member.ok_or("is not a member")?, peer.keys.as_deref())
     }
 
-    /// Remembers the members that `log` has applied.
+    /// Records the members of the last applied membership, so that [`Self::was_removed`] can recognize them after their
+    /// removal.
     pub fn note_members(&self, log: &LogStore) {
         if let Some((index, members)) = applied_members(log) {
             let seen = members.into_iter().map(|member_id| SeenMember { member_id, index });
@@ -126,14 +141,16 @@ impl PeerTrust {
         }
     }
 
-    /// Whether `log` has applied the removal of `member`.
+    /// Whether `member` is known to be removed: it was in an earlier membership, and the last applied membership lacks
+    /// it. False for a member that this member has never heard of, which may have joined recently.
     pub fn was_removed(&self, member: u64, log: &LogStore) -> bool {
         applied_members(log).is_some_and(|(index, members)| {
             !members.contains(&member) && self.known.borrow().was_member_before(member, index)
         })
     }
 
-    /// This member's signed statement; `None` without TLS, or until [`Self::start`].
+    /// Builds the message that introduces this member to a peer: its own key and the keys that it has verified, signed
+    /// with its current key and its last few earlier keys. Returns `None` without TLS, or before [`Self::start`].
     pub fn introduction(&self) -> Option<Introduction> {
         let (tls, _) = self.tls.get()?;
         let own = self.own()?;
@@ -142,7 +159,9 @@ impl PeerTrust {
         Some(Introduction { statement: statement.into(), proof: proof.into(), ..Introduction::default() })
     }
 
-    /// What `from` says in `introduction`; `None` if it is malformed, or not signed by the key that it introduces.
+    /// Decodes the `introduction` of member `from` and verifies its signatures. Returns `None` if the introduction is
+    /// malformed, has no key of `from`, or is not signed by that key. This doesn't make the key trusted: see
+    /// [`Self::learn`] and [`Self::verified`].
     pub fn read(&self, from: u64, introduction: &Introduction) -> Option<Claim> {
         let statement = PeerKeys::decode(&introduction.statement[..]).ok()?;
         let signers = signers(&self.signed(from, &introduction.statement), &introduction.proof);
@@ -150,24 +169,29 @@ impl PeerTrust {
         signers.iter().any(|signer| key.public_key == signer[..]).then_some(Claim { key, statement, signers })
     }
 
-    /// Takes in a claim, as far as a known key has signed it. `members` are the other members. Returns whether its key
-    /// is accepted now.
+    /// Adopts the keys in `claim` if an already known key of the sender has signed the claim. `members` are the ids of
+    /// the other current members: a sender that is not among them is believed only about its own key.
+    ///
+    /// Returns whether the sender's key is now accepted. If not, the sender must answer a challenge.
     pub fn learn(&self, claim: &Claim, members: &BTreeSet<u64>) -> bool {
         self.change(|known| known.learn(claim.key.member_id, &claim.statement, &claim.signers, members));
         self.known.borrow().accepts(&claim.key)
     }
 
-    /// Accepts the key of a claim whose sender has answered a challenge.
+    /// Accepts the sender's key in `claim`, after the sender has answered a challenge under the customer key. `members`
+    /// are the ids of the other current members, whose keys are never evicted to make room.
     pub fn verified(&self, claim: &Claim, members: &BTreeSet<u64>) {
         self.change(|known| known.pin(&claim.key, members));
     }
 
-    /// Refuses a certificate alone from now on, if this member is encrypted.
+    /// From now on, refuses data to peers that don't prove a verified key. Has no effect if this member is not
+    /// encrypted.
     pub fn require(&self) {
         self.change(KnownKeys::require);
     }
 
-    /// How to connect to `peer`; `None` without TLS.
+    /// Returns the TLS connector for calls to `peer`, which fails the connection unless the peer proves what `showing`
+    /// demands. Returns `None` if peers are called without TLS.
     pub(crate) fn dial(self: &Arc<Self>, peer: u64, showing: Showing) -> Option<ToPeer> {
         let dial = self.tls.get().filter(|(_, calls)| *calls)?.0.to_peer(peer);
         let trust = self.clone();
@@ -179,6 +203,8 @@ impl PeerTrust {
         }))
     }
 
+    /// Derives this member's peer key, has the TLS layer prove the key on new connections, and returns the key's public
+    /// record.
     fn show(&self, keyring: &Keyring) -> Result<PeerKeyRecord, KeystoreError> {
         let (key, version) = keyring.peer_key()?;
         let public_key = Bytes::copy_from_slice(&key.public_key());
@@ -193,12 +219,15 @@ impl PeerTrust {
         })
     }
 
-    /// Its start differs from that of anything else that these keys sign.
+    /// Returns the bytes that member `from` signs for an encoded `statement`. The prefix differs from that of
+    /// everything else that peer keys sign, and the ids of the replica set and the sender are included, so a signature
+    /// can't be reused in another context.
     fn signed(&self, from: u64, statement: &[u8]) -> Vec<u8> {
         let cluster = self.identity.cluster_id.as_str().as_bytes();
         [b"coffer statement v1", cluster, &from.to_be_bytes(), statement].concat()
     }
 
+    /// Applies `change` to the known keys, and notifies subscribers only if something has changed.
     fn change(&self, change: impl FnOnce(&mut KnownKeys)) {
         self.known.send_if_modified(|known| {
             let before = known.clone();
@@ -208,12 +237,13 @@ impl PeerTrust {
     }
 }
 
-/// The last applied membership: its log index, and its members.
+/// Returns the log index and the member ids of the last applied membership, or `None` if there is none yet.
 fn applied_members(log: &LogStore) -> Option<(u64, Vec<u64>)> {
     let stored = log.known_membership()?;
     Some((stored.log_id().as_ref()?.index(), stored.membership().nodes().map(|(id, _)| *id).collect()))
 }
 
+/// Lets the TLS layer sign with this member's peer key.
 #[derive(Debug)]
 struct OwnKey(PeerKey);
 
