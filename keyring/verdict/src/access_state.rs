@@ -1,49 +1,49 @@
-//! The decisions of a running member.
+//! Whether a running member may keep serving, and why it must shut down if not.
 
 use std::fmt;
 use std::time::Duration;
 
 use coffer_keyring::kms::Region;
 
-/// The decision of a running member.
+/// Whether a running member may keep serving, as far as the customer key is concerned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessState {
-    /// Serve.
+    /// The member serves normally.
     Serve,
-    /// Serve, and report a problem.
+    /// The member serves, but reports a problem with the key, such as an outage or a pending denial.
     Degraded,
-    /// Shut down.
+    /// The member must shut down. This state is final.
     ShutDown(Stop),
 }
 
 /// Why a member shuts down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// Its own probes were denied, and this was confirmed.
+    /// The member's own probes were denied often enough to confirm a revocation.
     Denied {
-        /// Where.
+        /// The Region that denied access.
         region: Region,
-        /// The service's code of the last denial.
+        /// The service's error code in the last denial.
         code: String,
     },
-    /// A peer reported a denial, and this member can't reach that Region.
+    /// A peer has confirmed a denial in a Region from which this member is cut off.
     Reported {
-        /// Where.
+        /// The Region that denied access to the peer.
         region: Region,
-        /// The member that reported it.
+        /// The member id of the reporting peer.
         by: u64,
     },
-    /// The home Region was unreachable for the configured time.
+    /// The home Region was unreachable for the time that `health.max_unreachable` allows.
     Silent {
-        /// Home.
+        /// The home Region.
         region: Region,
-        /// The limit.
+        /// The value of `health.max_unreachable`.
         limit: Duration,
     },
 }
 
 impl Stop {
-    /// The affected Region.
+    /// Returns the Region whose denial or outage causes the shutdown.
     pub fn region(&self) -> &Region {
         match self {
             Self::Denied { region, .. } | Self::Reported { region, .. } | Self::Silent { region, .. } => {

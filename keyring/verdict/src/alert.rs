@@ -7,39 +7,40 @@ use coffer_keyring::kms::{Region, help_codes};
 /// The kind of an alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AlertKind {
-    /// Access was revoked, and that is confirmed.
+    /// A revocation is confirmed, and the member shuts down.
     Revoked,
-    /// A denial is being confirmed.
+    /// Access was denied in a Region that the member depends on, and has not been granted there since.
     DenialPending,
-    /// The active Region is unreachable.
+    /// The active Region is unreachable, or for a sealed member the home Region.
     KmsUnreachable,
     /// The key can't be used as configured.
     KmsMisconfigured,
-    /// The service throttles repeatedly.
+    /// Several probes in a row were throttled or otherwise inconclusive.
     KmsThrottled,
-    /// This machine's clock is wrong.
+    /// This machine's clock differs too much from the key service's.
     Clock,
-    /// Another Region than the home Region is used.
+    /// The member uses a fallback Region or the standby key, without an operator having chosen it.
     FailedOver,
-    /// A fallback Region can't be used.
+    /// A fallback Region or the standby key can't be used, so a failover there would fail.
     ReplicaUnusable,
     /// An operator overrode the Region of this member.
     Override,
     /// Encrypt and Decrypt succeed, but DescribeKey is denied.
     DescribeDenied,
-    /// The service has a public address, which the owner forbids.
+    /// The key service has a public address, but `encryption.require_private_network` is set.
     PublicEndpoint,
-    /// The member stops if the home Region stays unreachable.
+    /// The home Region is unreachable, and the member will shut down when `health.max_unreachable` has passed.
     HomeSilent,
 }
 
 impl AlertKind {
-    /// For a key that can't be used as configured, for the reason with this help code.
+    /// Returns the kind of alert for a `Misconfigured` verdict with the help code `help`. A refused public address has
+    /// a kind of its own.
     pub(super) fn of_misconfiguration(help: &str) -> Self {
         if help == help_codes::PUBLIC_ENDPOINT { Self::PublicEndpoint } else { Self::KmsMisconfigured }
     }
 
-    /// The name in alerts and metrics.
+    /// Returns the name of this kind in alerts and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Revoked => "revoked",
@@ -75,7 +76,7 @@ impl AlertKind {
         }
     }
 
-    /// Whether a serving member also shows it in its own state.
+    /// Whether an alert of this kind makes a serving member report itself as degraded.
     pub fn degrades(self) -> bool {
         match self {
             Self::Revoked
@@ -84,7 +85,8 @@ impl AlertKind {
             | Self::KmsMisconfigured
             | Self::PublicEndpoint
             | Self::FailedOver => true,
-            // The outage behind it has an alert of its own.
+            // The outage behind `HomeSilent` already degrades the member through another alert, such as
+            // `KmsUnreachable` or `FailedOver`.
             Self::HomeSilent
             | Self::KmsThrottled
             | Self::Clock
@@ -95,16 +97,17 @@ impl AlertKind {
     }
 }
 
-/// A condition, while it lasts.
+/// A problem with the customer key or the standby key. The alert is raised for as long as the problem lasts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Alert {
-    /// What.
+    /// The kind of problem.
     pub kind: AlertKind,
-    /// Where.
+    /// The affected Region, or the placeholder Region of the standby key.
     pub region: Region,
-    /// The service's error code, if any. After an unexplained refusal, its words too.
+    /// The service's error code, or empty if there is none. After an unexplained refusal, this includes the service's
+    /// message.
     pub code: String,
-    /// Code of the page that explains it.
+    /// The code of the help page that explains the problem.
     pub help: &'static str,
 }
 

@@ -1,23 +1,31 @@
-//! Derives a member's actions from the answers of KMS: pure code, without clock and I/O.
+//! Decides from the answers of a key service (KMS) whether a member may keep serving, and which Region of the customer
+//! key it uses. The code is pure: callers pass in the time and the results of probes, and carry out the decisions.
+//!
+//! [`Machine`] decides for an unsealed member, [`Rounds`] for a sealed member, and [`TenantMachine`] for the key of one
+//! tenant.
 //!
 //! ```text
 //!              probe of a Region ─┐                     ┌─ Regions to probe now, when to continue
 //!  a peer reports a denial ───────┤  Machine (serving)  ├─ the active Region
 //!  settings, an operator's choice ┤  Rounds  (sealed)   ├─ serve, degraded, shut down and why
-//!                 time that passes ┘                     └─ alerts, reports for peers, denials to store
+//!                time that passes ┘                     └─ alerts, reports for peers, denials to store
 //! ```
 //!
-//! *Relevant* Regions are the home Region and the one in use (*active*). The others are fallbacks.
+//! The *home* Region is the first in the key settings, and the *active* Region is the one that the member uses. These
+//! two are *relevant*: a denial there can stop the member. The other Regions are fallbacks. The *wanted* Region is the
+//! one that an operator has chosen for this member, or else the home Region.
 //!
 //! Invariants:
-//! - An outage alone never stops a member, unless its owner set [`Policy::max_unreachable`].
-//! - A denial in a relevant Region is *pending* until the same Region grants access again, whatever happens elsewhere.
-//!   While one is pending, the active Region does not change.
+//! - An outage alone never stops a member, unless the key's owner has set [`Policy::max_unreachable`].
+//! - A denial in a relevant Region is *pending* until the same Region grants access to the key again, whatever happens
+//!   in other Regions. While a denial is pending, neither a failover nor an operator's choice changes the active
+//!   Region, so that a revocation can't be bypassed.
 //! - A confirmed denial is final: [`AccessState::ShutDown`] never changes.
-//! - The active Region changes only if it is unreachable, or back to the wanted one, and only to a Region that has just
-//!   granted access.
-//! - A standby key is the last fallback, and is left as soon as a Region of the customer key grants access.
-//! - At most one probe per Region runs at a time, and each is started by a [`Decision`].
+//! - By itself, a member leaves the active Region only if that Region is unreachable, or to return to the wanted
+//!   Region. It moves only to a Region whose last probe granted access.
+//! - A standby key is the last fallback, and the member leaves it as soon as a Region of the customer key grants
+//!   access.
+//! - At most one probe per Region runs at a time, and each probe is started by a [`Decision`].
 
 mod access_state;
 mod alert;

@@ -1,4 +1,5 @@
-//! The key state machine of an unsealed member.
+//! The state machine that monitors the customer key on an unsealed member. It schedules probes, fails over between
+//! Regions, raises alerts, and decides when the member must shut down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,74 +14,85 @@ use coffer_keyring::health::Verdict;
 use coffer_keyring::kms::{Cause, Region, help_codes, says_no_replica};
 use coffer_keyring::planted;
 
-/// Consecutive answers without a verdict before an alert is raised.
+/// How many consecutive inconclusive probes of a relevant Region raise an alert.
 const THROTTLED_FOR_LONG: u32 = 3;
 
-/// The events of a running member.
+/// An input to the [`Machine`] of a running member.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// A probe has ended. `jitter`: the fraction by which the next pause is shortened, 0 to 1.
+    /// A probe of one Region has ended.
     Probed {
-        /// What it found.
+        /// The result of the probe.
         seen: Observation,
-        /// From the caller's random generator.
+        /// A random fraction from 0 to 1 by which the next probe interval is shortened, so that members don't probe in
+        /// step. The caller supplies it to keep the machine deterministic.
         jitter: f64,
     },
-    /// A peer reports a denial of the same key.
+    /// A peer reports that it was denied access to the same key.
     Reported {
-        /// The peer.
+        /// The peer's member id.
         by: u64,
-        /// Where.
+        /// The Region that denied access.
         region: Region,
-        /// Whether the peer confirmed it.
+        /// Whether the peer has seen enough consecutive denials to confirm a revocation.
         confirmed: bool,
     },
-    /// Time has passed.
+    /// Nothing has happened except that time has passed. See [`Decision::wake`].
     Tick,
-    /// New settings, or another wrapping key.
+    /// The key settings have changed, or another key now wraps the master key.
     Watch(WatchedKey),
-    /// An operator overrode the Region of this member, or removed the override.
+    /// An operator has chosen the Region that this member uses, or with `None` has removed the override.
     Choose(Option<Region>),
 }
 
-/// The actions after an event.
+/// What the caller must do after an event. Except for `probe`, the fields describe the whole current state, not
+/// changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Whether to serve.
+    /// Whether the member serves, serves degraded, or must shut down.
     pub access_state: AccessState,
-    /// The Region in use.
+    /// The Region in which the member uses the key.
     pub active: Region,
-    /// The Regions to probe now.
+    /// The Regions to probe now. The caller must answer each with [`Event::Probed`], or that Region is never probed
+    /// again.
     pub probe: Vec<Region>,
-    /// When to send [`Event::Tick`] if nothing else happens, since the member's start; `None`: never.
+    /// When to send [`Event::Tick`] if no other event comes first, as a time since the member's start. `None` if no
+    /// tick is needed.
     pub wake: Option<Duration>,
     /// All current alerts.
     pub alerts: BTreeSet<Alert>,
-    /// The report for the peers.
+    /// The denials to report to the peers.
     pub notify: Vec<DeniedFact>,
-    /// The Regions whose denials must be stored for a restart.
+    /// The Regions with a pending denial. The caller stores them, so that a restart can't bypass a denial.
     pub denied: BTreeSet<Region>,
 }
 
-/// The state of a running member's key, and the decisions that follow. Times are since the member's start.
+/// Tracks the state of the customer key in each Region for a running member, and derives a [`Decision`] from each
+/// [`Event`]. All times are durations since the member's start.
 #[derive(Clone, Debug)]
 pub struct Machine {
     policy: Policy,
     key: WatchedKey,
+    /// The state of each Region that is probed. The standby key counts as a Region here.
     regions: BTreeMap<Region, RegionState>,
+    /// The Region in which the member uses the key.
     active: Region,
-    /// Set by an operator for this member.
+    /// The Region that an operator has chosen for this member, overriding the home Region.
     chosen: Option<Region>,
-    /// Not used since it was selected: the member switches to it as soon as it grants access.
+    /// Whether the member unsealed outside the `chosen` Region and has not used that Region since. The member then
+    /// switches as soon as the Region grants access, without waiting for `Policy::failback_after`.
     not_yet_used: bool,
-    /// How long the home Region had been unreachable when this member started; zero once it has answered.
+    /// How long the home Region had already been unreachable when this member started. Zero once that Region has
+    /// answered.
     silent_before: Duration,
+    /// Why the member must shut down. Once this is set, events change nothing.
     stop: Option<Stop>,
 }
 
 impl Machine {
-    /// A member that unsealed in `active` with a request at `asked`, which counts as a probe. `chosen`: the Region set
-    /// by an operator, which is used from its first access on.
+    /// Creates the machine for a member that has unsealed in the Region `active`. The unsealing request, made at
+    /// `asked`, counts as a successful probe. `chosen` is an operator's override of the Region, to which the member
+    /// switches as soon as that Region grants access.
     pub fn new(
         policy: Policy,
         key: WatchedKey,
@@ -99,15 +111,16 @@ impl Machine {
             silent_before: Duration::ZERO,
             stop: None,
         };
-        machine.enter_regions(asked);
+        machine.add_missing_regions(asked);
         let unsealed = Observation::bare(&machine.active, Verdict::Accessible, asked);
         let active = machine.active.clone();
         machine.state(&active, asked).observe(asked, unsealed, true, 0.0);
         machine
     }
 
-    /// The same, if the home Region had been unreachable for `silent` before the first request: restarts don't reset
-    /// this.
+    /// Counts `silent`, the time for which the home Region was unreachable before this start, toward
+    /// [`Policy::max_unreachable`], so that a restart doesn't reset that timer. Has no effect if the member unsealed in
+    /// the home Region.
     #[must_use]
     pub fn with_home_silent(mut self, silent: Duration) -> Self {
         if self.home_is_cut().is_none() {
@@ -116,36 +129,40 @@ impl Machine {
         self
     }
 
-    /// Whether the home Region is unreachable; `None`: no answer yet.
+    /// Whether the last conclusive probe found this member cut off from the home Region (see [`Observation::cut`]).
+    /// `None` before the first conclusive probe of that Region.
     pub fn home_is_cut(&self) -> Option<bool> {
         let home = self.regions.get(self.key.home())?;
         home.definite.as_ref().map(|_| home.cut())
     }
 
-    /// Processes an event at `now` and decides. The returned probes count as started.
+    /// Processes an event at the time `now`, and returns what to do. The machine treats the probes in the decision as
+    /// started.
     pub fn on(&mut self, now: Duration, event: Event) -> Decision {
         if self.stop.is_none() {
-            self.take(now, event);
+            self.apply_event(now, event);
             self.stop = self.find_stop(now);
         }
         if self.stop.is_none() {
-            self.move_on();
+            self.switch_region();
             self.forget_reports();
         }
         self.decide(now)
     }
 
-    /// The key that its decisions are about.
+    /// Returns the monitored key and its Regions.
     pub fn key(&self) -> &WatchedKey {
         &self.key
     }
 
-    /// Whether the running probe of `region` is for an earlier key, so that its result will be ignored.
+    /// Whether the running probe of `region` was started for a key that has since been replaced, so that its result
+    /// will be ignored.
     pub fn ignores_probe(&self, region: &Region) -> bool {
         self.regions.get(region).is_some_and(|state| state.stale)
     }
 
-    /// All probed Regions, home Region first.
+    /// Returns the state of all probed Regions for display, in the order of the settings, which begins with the home
+    /// Region. The standby key and other Regions that the settings don't list come last.
     pub fn regions(&self) -> Vec<(Region, RegionView)> {
         let mut views: Vec<_> = self
             .regions
@@ -159,12 +176,14 @@ impl Machine {
         views
     }
 
-    /// When the active Region is probed next.
+    /// Returns when the active Region is probed next, or `None` while a probe of that Region is running.
     pub fn next_probe(&self) -> Option<Duration> {
         due(&self.policy, self.regions.get(&self.active)?, true)
     }
 
-    /// When the member stops if the home Region stays unreachable.
+    /// Returns when the member will shut down if it stays cut off from the home Region. `None` if
+    /// [`Policy::max_unreachable`] is not set, the member is not cut off, or the home Region's last probe was
+    /// inconclusive.
     pub fn silent_stop(&self) -> Option<Duration> {
         let home = self.regions.get(self.key.home())?;
         let silent = home.cut() && home.no_verdicts == 0;
@@ -172,10 +191,11 @@ impl Machine {
         Some((home.answered + limit).saturating_sub(self.silent_before))
     }
 
-    /// Whether the Region, the key or the role may be changed now; `to`: the requested Region.
+    /// Checks that the Region, the key or the role may be changed now. `to` is the requested Region, if the change
+    /// names one.
     ///
     /// # Errors
-    /// The reason if not.
+    /// A denial is pending, which the change could bypass, or the key can't exist in the Region `to`.
     pub fn may_change(&self, to: Option<&Region>) -> Result<(), ChangeRefused> {
         if let Some(region) = self.pending().next() {
             return Err(ChangeRefused::DenialPending { region: region.clone() });
@@ -183,7 +203,8 @@ impl Machine {
         to.map_or(Ok(()), |region| self.key.check_region(region))
     }
 
-    fn take(&mut self, now: Duration, event: Event) {
+    /// Updates the state of the Regions from one event. The caller then decides about a shutdown or a change of Region.
+    fn apply_event(&mut self, now: Duration, event: Event) {
         match event {
             Event::Probed { mut seen, jitter } => {
                 // Planted: a denial is treated as an outage.
@@ -191,22 +212,25 @@ impl Machine {
                     seen.verdict = Verdict::Unreachable;
                 }
                 let region = seen.region.clone();
-                let counts = self.counts(&region);
+                let is_relevant = self.is_relevant(&region);
+                // The home Region has answered, so the outage from before this start is over.
                 if region == *self.key.home() && !seen.cut && seen.verdict != Verdict::NoVerdict {
                     self.silent_before = Duration::ZERO;
                 }
                 if let Some(state) = self.regions.get_mut(&region) {
+                    // Unexplained refusals count as denials once they have lasted for `Policy::max_refused`.
                     if let Some((since, limit)) = state.refused_since.zip(self.policy.max_refused)
                         && seen.refusal.is_some()
                         && seen.asked.saturating_sub(since) >= limit
                     {
                         seen.verdict = Verdict::Denied;
                     }
-                    state.observe(now, seen, counts, jitter);
+                    state.observe(now, seen, is_relevant, jitter);
                 }
             }
             Event::Reported { by, region, confirmed } => {
-                if self.counts(&region)
+                // A report about a fallback Region is ignored, because this member doesn't depend on that Region.
+                if self.is_relevant(&region)
                     && let Some(state) = self.regions.get_mut(&region)
                 {
                     state.hear(now, by, confirmed);
@@ -216,9 +240,11 @@ impl Machine {
             Event::Watch(key) => self.watch(now, key),
             Event::Choose(region) => self.choose(now, region),
         }
-        self.leave_regions();
+        self.remove_unused_regions();
     }
 
+    /// Switches to new key settings or a new key. Forgets what was observed about a replaced key, and moves to the
+    /// wanted Region if the key or the home Region has changed, or if the active Region is no longer configured.
     fn watch(&mut self, now: Duration, key: WatchedKey) {
         let counted: Vec<_> = [self.key.home().clone(), self.active.clone()].into();
         let same_key = key.cmk.is_same_key(&self.key.cmk);
@@ -226,11 +252,13 @@ impl Machine {
         let newer = key.settings_version > self.key.settings_version;
         let new_standby = key.standby != self.key.standby;
         self.key = key;
+        // Newer settings end an operator's override.
         if newer {
             self.chosen = None;
             self.not_yet_used = false;
         }
-        // The previous state belongs to another key or wrap, on which nothing depends.
+        // Observations of a replaced key or standby wrap say nothing about the new one. But a pending denial of the
+        // standby key survives a change of the standby wrap.
         for (region, state) in &mut self.regions {
             if !same_key || (new_standby && region.is_standby() && !state.pending) {
                 *state = state.of_another_key(now);
@@ -240,17 +268,18 @@ impl Machine {
             self.silent_before = Duration::ZERO;
         }
         if new_home || !same_key || !self.key.places().contains(&self.active) {
-            // Every member has just tested it, before the settings were accepted.
+            // The switch needs no probe first: every member has tested the new settings before they were accepted.
             self.active = self.chosen.clone().unwrap_or_else(|| self.key.home().clone());
         }
-        self.enter_regions(now);
+        self.add_missing_regions(now);
         for region in [self.key.home().clone(), self.active.clone()] {
             if !counted.contains(&region) {
-                self.begins_to_count(now, &region);
+                self.becomes_relevant(now, &region);
             }
         }
     }
 
+    /// Sets or removes an operator's override, and switches to the wanted Region at once unless a denial is pending.
     fn choose(&mut self, now: Duration, region: Option<Region>) {
         self.chosen = region;
         self.not_yet_used = false;
@@ -258,22 +287,25 @@ impl Machine {
         if self.pending().next().is_none() {
             self.active = self.wanted().clone();
         }
-        self.enter_regions(now);
+        self.add_missing_regions(now);
         let active = self.active.clone();
-        // A Region that counted before keeps its denials.
+        // The previous active Region and the home Region were already relevant, so they keep their count of denials.
+        // Otherwise an override could restart the confirmation of a denial.
         if active != before && active != *self.key.home() {
-            self.begins_to_count(now, &active);
+            self.becomes_relevant(now, &active);
         }
     }
 
-    /// Denials from before the Region became relevant are not counted.
-    fn begins_to_count(&mut self, now: Duration, region: &Region) {
+    /// Prepares a Region that has just become relevant: resets its count of denials, because denials from its time as a
+    /// fallback must not confirm a revocation, and has the Region probed at once.
+    fn becomes_relevant(&mut self, now: Duration, region: &Region) {
         let state = self.state(region, now);
         state.denied = 0;
         state.urgent = true;
     }
 
-    fn enter_regions(&mut self, now: Duration) {
+    /// Adds a state for each configured, active or chosen Region that has none yet.
+    fn add_missing_regions(&mut self, now: Duration) {
         let mut wanted = self.key.places();
         wanted.push(self.key.home().clone());
         wanted.push(self.active.clone());
@@ -283,35 +315,42 @@ impl Machine {
         }
     }
 
-    /// Removes Regions that are no longer configured, except those with a pending denial; a running probe must end
-    /// first, or there could be two.
-    fn leave_regions(&mut self) {
+    /// Removes the Regions that are no longer configured, active or chosen. A Region with a pending denial stays until
+    /// it grants access. A Region with a running probe stays until the probe ends: if the Region were added again
+    /// meanwhile, it would get a second probe.
+    fn remove_unused_regions(&mut self) {
         let mut named = self.key.places();
         named.extend([self.key.home().clone(), self.active.clone()]);
         named.extend(self.chosen.clone());
         self.regions.retain(|region, state| named.contains(region) || state.pending || state.in_flight);
     }
 
+    /// Returns the state of `region`, which is created if the Region is new.
     fn state(&mut self, region: &Region, now: Duration) -> &mut RegionState {
         self.regions.entry(region.clone()).or_insert_with(|| RegionState::new(now))
     }
 
-    /// Whether the member depends on a Region.
-    fn counts(&self, region: &Region) -> bool {
+    /// Whether a denial in `region` can stop this member: the Region is the home Region or the active Region, or
+    /// already has a pending denial.
+    fn is_relevant(&self, region: &Region) -> bool {
         region == self.key.home()
             || *region == self.active
             || self.regions.get(region).is_some_and(|state| state.pending)
     }
 
-    /// The preferred Region.
+    /// Returns the Region that the member should use if it can: the operator's choice, or else the home Region.
     fn wanted(&self) -> &Region {
         self.chosen.as_ref().unwrap_or_else(|| self.key.home())
     }
 
+    /// Returns the Regions with a pending denial.
     fn pending(&self) -> impl Iterator<Item = &Region> {
         self.regions.iter().filter(|(_, state)| state.pending).map(|(region, _)| region)
     }
 
+    /// Returns why the member must shut down now, if it must: its own probes have confirmed a denial, a peer has
+    /// confirmed a denial in a Region from which this member is cut off, or the home Region has been unreachable for
+    /// `Policy::max_unreachable`.
     fn find_stop(&mut self, now: Duration) -> Option<Stop> {
         for (region, state) in self.regions.iter().filter(|(_, state)| state.pending) {
             if state.denied >= self.policy.confirmations {
@@ -326,14 +365,15 @@ impl Machine {
         let over = self.silent_stop().is_some_and(|at| at <= now);
         over.then(|| {
             let region = self.key.home().clone();
-            // As a denial, it is stored for a restart.
+            // Marking the Region as denied makes the caller store it, so a restart can't unseal in another Region.
             self.state(&region, now).pending = true;
             Stop::Silent { region, limit }
         })
     }
 
-    /// Changes the active Region if necessary and allowed.
-    fn move_on(&mut self) {
+    /// Changes the active Region if a failback or a failover is due. Does nothing while a denial is pending, because a
+    /// change of Region could bypass a revocation.
+    fn switch_region(&mut self) {
         if self.pending().next().is_some() {
             return;
         }
@@ -343,8 +383,8 @@ impl Machine {
         }
     }
 
-    /// A peer's report applies only while the member depends on its Region. If it were kept, a later outage of a Region
-    /// that the member has left would turn it into a denial.
+    /// Discards peers' reports about Regions that are no longer relevant. If such a report were kept, a later outage of
+    /// a Region that the member has left would turn the report into a pending denial.
     fn forget_reports(&mut self) {
         let home = self.key.home();
         for (region, state) in &mut self.regions {
@@ -354,6 +394,9 @@ impl Machine {
         }
     }
 
+    /// Returns the Region to go back to, if it is time. From the standby key, that is the first candidate whose last
+    /// probe granted access. From another Region, it is the wanted Region, once that has granted access without
+    /// interruption for `Policy::failback_after`, so that the member doesn't follow a flapping Region.
     fn failback(&self) -> Option<Region> {
         if self.active.is_standby() {
             let works = |region: &Region| {
@@ -368,8 +411,9 @@ impl Machine {
         (self.not_yet_used || lasts >= self.policy.failback_after).then(|| wanted.clone())
     }
 
-    /// The first Region in order that grants access now, after all earlier ones were probed since the active one was
-    /// lost.
+    /// Returns the Region to fail over to if the active Region is unreachable: the first candidate that has granted
+    /// access since the outage began. Returns `None` while an earlier candidate has not answered a probe since then, so
+    /// that the configured order decides, not the fastest answer.
     fn failover(&self) -> Option<Region> {
         self.lost()?;
         let since = self.regions.get(&self.active)?.lost_since?;
@@ -385,7 +429,8 @@ impl Machine {
         None
     }
 
-    /// Whether to leave the active Region: the start of the last probe that didn't reach it.
+    /// If the member should fail over, returns the start of the last probe that found the active Region unreachable.
+    /// Returns `None` if the active Region is reachable, the key has no fallback, or a denial is pending.
     fn lost(&self) -> Option<Duration> {
         let seen = self.regions.get(&self.active)?.definite.as_ref()?;
         let has_fallback = self.key.cmk.is_multi_region() || self.key.standby.is_some();
@@ -393,8 +438,8 @@ impl Machine {
         (moves && seen.verdict == Verdict::Unreachable).then_some(seen.asked)
     }
 
-    /// The candidates after the active Region: first the preferred one, then those after the active one in the order of
-    /// the settings, then the standby key.
+    /// Returns the Regions that could replace the active Region, best first: the wanted Region, then the Regions of the
+    /// settings, starting after the active Region and wrapping around, and last the standby key.
     fn candidates(&self) -> Vec<Region> {
         let all = &self.key.regions;
         let at = all.iter().position(|region| *region == self.active).map_or(0, |at| at + 1);
@@ -409,6 +454,7 @@ impl Machine {
         order
     }
 
+    /// Builds the decision from the current state, and marks the probes that are due as started.
     fn decide(&mut self, now: Duration) -> Decision {
         let alerts = self.alerts();
         let access_state = match &self.stop {
@@ -428,8 +474,10 @@ impl Machine {
         }
     }
 
-    /// Which Regions to probe now, and when to continue.
+    /// Marks the probes that are due as started. Returns their Regions, and the time of the next tick: when another
+    /// probe is due or `Policy::max_unreachable` expires.
     fn plan(&mut self, now: Duration) -> (Vec<Region>, Option<Duration>) {
+        // A failover needs fresh results, so probe the candidates now instead of at their slow fallback interval.
         if let Some(since) = self.lost() {
             for region in self.candidates() {
                 let state = self.state(&region, now);
@@ -440,10 +488,11 @@ impl Machine {
         let mut wake = self.silent_stop();
         let names: Vec<_> = self.regions.keys().cloned().collect();
         for region in names {
-            let counts = self.counts(&region) || *self.wanted() == region;
+            // The wanted Region is probed at the full rate too, because the member waits to return there.
+            let is_relevant = self.is_relevant(&region) || *self.wanted() == region;
             let policy = self.policy;
             let state = self.state(&region, now);
-            let Some(at) = due(&policy, state, counts) else { continue };
+            let Some(at) = due(&policy, state, is_relevant) else { continue };
             if at <= now {
                 state.start(now);
                 probe.push(region);
@@ -454,6 +503,7 @@ impl Machine {
         (probe, wake)
     }
 
+    /// Derives all current alerts from the state of the Regions.
     fn alerts(&self) -> BTreeSet<Alert> {
         let mut alerts = BTreeSet::new();
         let mut add = |kind, region: &Region, code: &str, help| {
@@ -477,15 +527,18 @@ impl Machine {
         if let Some(chosen) = &self.chosen {
             add(AlertKind::Override, chosen, "", help::OVERRIDE);
         }
+        // If any Region accepts this member's credentials, a Region that doesn't know them is merely not enabled for
+        // the account.
         let known = self.regions.values().any(|state| state.verdict() == Some(Verdict::Accessible));
         for (region, state) in &self.regions {
-            let counts = self.counts(region);
+            let is_relevant = self.is_relevant(region);
             if let Some(seen) = &state.last {
-                let for_long = counts && state.no_verdicts >= THROTTLED_FOR_LONG;
+                let for_long = is_relevant && state.no_verdicts >= THROTTLED_FOR_LONG;
                 if seen.clock_off || (state.no_verdicts > 0 && seen.help == help_codes::CLOCK) {
                     add(AlertKind::Clock, region, &seen.code, help_codes::CLOCK);
                 } else if for_long && seen.code == "NotFoundException" {
-                    // Unknown or missing: an operator who has just configured it should check.
+                    // The key is either too new for parts of KMS, or doesn't exist. The operator who has just
+                    // configured the key should check which.
                     add(AlertKind::KmsMisconfigured, region, &seen.code, help_codes::KEY_NOT_FOUND);
                 } else if for_long {
                     add(AlertKind::KmsThrottled, region, &seen.code, help_codes::THROTTLED);
@@ -493,6 +546,7 @@ impl Machine {
             }
             if state.pending && self.stop.is_none() {
                 let code = state.definite.as_ref().map_or("", |seen| seen.code.as_str());
+                // Without a denial of its own, this member has the pending denial from a peer's report.
                 let page = if state.denied == 0 { help::REPORTED } else { help::PENDING };
                 add(AlertKind::DenialPending, region, code, page);
             }
@@ -517,14 +571,15 @@ impl Machine {
                 Verdict::Unreachable if *region == self.active => {
                     add(AlertKind::KmsUnreachable, region, &seen.code, seen.help);
                 }
-                // A member that can't reach it may also lack its wrap.
+                // Unlike an unreachable fallback Region, an unreachable standby key raises an alert: this member may
+                // not have been able to wrap its master key with the standby key yet.
                 Verdict::Unreachable if region.is_standby() => {
                     add(AlertKind::ReplicaUnusable, region, &seen.code, seen.help);
                 }
-                Verdict::Misconfigured if counts => {
+                Verdict::Misconfigured if is_relevant => {
                     add(AlertKind::of_misconfiguration(seen.help), region, seen.reason(), seen.help);
                 }
-                Verdict::Denied | Verdict::Misconfigured if !counts => {
+                Verdict::Denied | Verdict::Misconfigured if !is_relevant => {
                     let none = !region.is_standby() && says_no_replica(&seen.code, known);
                     let page = if none { help_codes::NO_REPLICA } else { seen.help };
                     add(AlertKind::ReplicaUnusable, region, &seen.code, page);

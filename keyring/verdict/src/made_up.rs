@@ -6,6 +6,7 @@ use super::{Observation, WatchedKey};
 use coffer_keyring::health::Verdict;
 use coffer_keyring::kms::{KeyName, KeyState, Region, help_codes};
 
+/// The ARN of a multi-Region key in the Region `home()`.
 pub(crate) const MULTI: &str =
     "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
 pub(crate) fn home() -> Region {
@@ -24,6 +25,7 @@ pub(crate) fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
 }
 
+/// Builds the watched key with this ARN and these Regions, without a standby key.
 pub(crate) fn key(arn: &str, regions: &[Region]) -> WatchedKey {
     WatchedKey {
         cmk: KeyName::parse(arn).unwrap(),
@@ -33,27 +35,34 @@ pub(crate) fn key(arn: &str, regions: &[Region]) -> WatchedKey {
     }
 }
 
-/// How a Region answers.
+/// How a simulated Region answers a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(test), expect(dead_code, reason = "some answers are met in tests of single rules only"))]
+#[cfg_attr(not(test), expect(dead_code, reason = "some answers occur only in unit tests"))]
 pub(crate) enum Answer {
+    /// Access is granted.
     Works,
-    /// Refused at once.
+    /// The connection is refused at once.
     Out,
     /// No answer: the probe times out.
     Silent,
+    /// The key is disabled, which denies all members.
     Disabled,
+    /// This member's permissions don't allow access.
     NoAccess,
+    /// The key is not found.
     Missing,
     /// AWS does not know the credentials.
     Unknown,
+    /// The request is throttled, so the probe is inconclusive.
     Throttled,
+    /// The key can't decrypt the wrapped master key.
     Wrong,
     /// The endpoint resolves to a public address, which is refused.
     Public,
 }
 
 impl Answer {
+    /// Builds the observation of a probe of `region` that started at `asked` and got this answer.
     pub(crate) fn observe(self, region: &Region, asked: Duration) -> Observation {
         let (verdict, code) = match self {
             Self::Works => (Verdict::Accessible, ""),
@@ -77,6 +86,7 @@ impl Answer {
         }
     }
 
+    /// Returns how long a probe with this answer takes.
     pub(crate) fn takes(self) -> Duration {
         match self {
             Self::Silent => secs(5),

@@ -1,4 +1,4 @@
-//! The input of the state machine from a probe.
+//! Reduces the outcome of a probe to the facts that the state machines need.
 
 use std::time::Duration;
 
@@ -11,40 +11,44 @@ use coffer_keyring::kms::{CLOCK_SKEW_LIMIT, KeyState, KmsError, KmsErrorClass, R
 pub struct Observation {
     /// The probed Region.
     pub region: Region,
-    /// Its time, since the member's start.
+    /// When the probe started, as a time since the member's start.
     pub asked: Duration,
-    /// What it comes to.
+    /// The probe's verdict, after the [`KeyStoreRule`] was applied.
     pub verdict: Verdict,
-    /// Whether this member can't learn the owner's decision itself: an outage, a refused public address, or an unexplained
-    /// refusal.
+    /// Whether this member is cut off from the Region, and so can't learn there whether the owner still allows access.
+    /// The cause is an outage, a public address that the member refuses to call, or an unexplained refusal. Peers'
+    /// reports and `health.max_unreachable` apply to a member that is cut off.
     pub cut: bool,
-    /// Whether a denial results from the key's state, which is the same for all members.
+    /// Whether the probe was denied because of the key's state, and not because of this member's permissions. Only such
+    /// a denial holds for all members, and is reported to peers.
     pub fact: bool,
     /// The service's error code; empty after a success.
     pub code: String,
-    /// The help code; empty after a success.
+    /// The code of the help page that explains the failure; empty after a success.
     pub help: &'static str,
     /// The key's state, if known.
     pub key_state: Option<KeyState>,
-    /// The service's words, if it has refused for an unknown reason.
+    /// The service's error message, if the service has refused for an unknown reason.
     pub refusal: Option<String>,
-    /// The key has expired: it still unwraps, but no longer wraps.
+    /// Whether the key has expired: it still unwraps, but no longer wraps.
     pub is_expired: bool,
-    /// Encrypt and Decrypt succeed, but DescribeKey is denied.
+    /// Whether DescribeKey is denied, although Encrypt and Decrypt succeed.
     pub describe_denied: bool,
-    /// The difference between this machine's clock and the service's exceeds AWS's limit.
+    /// Whether this machine's clock differs from the service's by more than AWS allows for signed requests.
     pub clock_off: bool,
 }
 
 impl Observation {
-    /// The observation of a probe that was started at `asked`.
+    /// Builds the observation from the `outcome` of a probe that started at `asked`. `rule` determines the verdict if
+    /// the key's custom or external key store is unavailable.
     pub fn new(outcome: &ProbeOutcome, rule: KeyStoreRule, asked: Duration) -> Self {
         let state = outcome.error.as_ref().and_then(|error| error.key_state.as_ref());
         let state = state.or(outcome.key_state.as_ref());
         let code = outcome.error.as_ref().map(|error| error.code.clone());
         let unavailable = is_unavailable(outcome, state);
         let verdict = match rule {
-            // It can report Unreachable permanently or temporarily; only its owner can decide what that means.
+            // An unavailable key store may have an outage, or may have been disconnected to revoke access. KMS reports
+            // both alike, so the owner's rule decides.
             KeyStoreRule::Denied if unavailable => Verdict::Denied,
             KeyStoreRule::Refuse if unavailable => Verdict::Misconfigured,
             KeyStoreRule::Unreachable if unavailable => Verdict::Unreachable,
@@ -58,10 +62,11 @@ impl Observation {
             is_expired: outcome.expiry.is_some(),
             asked,
             verdict,
-            // A public address, although a private network is required: the service was not called.
+            // `PUBLIC_ENDPOINT` means that the service was not called at all: its address is public, and a private
+            // network is required.
             cut: verdict == Verdict::Unreachable || help == help_codes::PUBLIC_ENDPOINT || refusal.is_some(),
             fact: outcome.is_fact_of_key(),
-            // A key that is only denied by its state has no error.
+            // A denial that follows only from the key's state has no error, so use AWS's error code for that state.
             code: code.unwrap_or_else(|| match (outcome.verdict, state) {
                 (Verdict::Denied, Some(KeyState::Disabled)) => "DisabledException".to_owned(),
                 (Verdict::Denied, _) => "KMSInvalidStateException".to_owned(),
@@ -75,12 +80,13 @@ impl Observation {
         }
     }
 
-    /// What an alert quotes: the service's words if nothing else explains them, or else its code.
+    /// Returns the text that an alert quotes: the service's message after an unexplained refusal, and otherwise the
+    /// error code.
     pub(crate) fn reason(&self) -> &str {
         self.refusal.as_deref().unwrap_or(&self.code)
     }
 
-    /// An observation with only a verdict, started at `asked`.
+    /// Builds an observation that has only a verdict and no details, for a probe that started at `asked`.
     pub fn bare(region: &Region, verdict: Verdict, asked: Duration) -> Self {
         Self {
             region: region.clone(),
@@ -99,9 +105,11 @@ impl Observation {
     }
 }
 
-/// Whether the custom or external key store of the key does not answer. If the proxy of an external store is
-/// unreachable, the key's state stays Enabled, and only the error shows it (Encrypt in the KMS API reference,
-/// `KMSInvalidStateException`).
+/// Whether the probe failed because the key's custom or external key store does not answer. `state` is the key's state,
+/// if known.
+///
+/// Usually that state is Unavailable. But if the proxy of an external store is unreachable, the state stays Enabled,
+/// and only the error shows the problem (Encrypt in the KMS API reference, `KMSInvalidStateException`).
 fn is_unavailable(outcome: &ProbeOutcome, state: Option<&KeyState>) -> bool {
     let of_state = outcome.error.as_ref().is_some_and(|error| error.code == "KMSInvalidStateException");
     let of_store = outcome.custom_key_store == Some(true) && of_state && state == Some(&KeyState::Enabled);

@@ -1,9 +1,12 @@
-//! The state of the key in one Region.
+//! What a running member has observed about the customer key in one Region.
+//!
+//! A probe is *conclusive* unless its verdict is [`Verdict::NoVerdict`], as under throttling. All times are durations
+//! since the member's start.
 //!
 //! Invariants:
-//! - [`Verdict::NoVerdict`] only changes the time of the next probe.
-//! - A relevant denial stays pending until [`Verdict::Accessible`].
-//! - "Key not found" is ignored while a new key may not be known in all of KMS.
+//! - An inconclusive probe delays the next probe, but neither adds to nor clears a denial or an outage.
+//! - A denial in a relevant Region stays pending until a probe there returns [`Verdict::Accessible`].
+//! - "Key not found" in a relevant Region counts as inconclusive while a new key may not be known in all of KMS.
 
 use std::time::Duration;
 
@@ -11,73 +14,81 @@ use super::Observation;
 use coffer_keyring::health::Verdict;
 use coffer_keyring::kms::{KeyState, Region};
 
-/// How long a new key may be unknown to parts of KMS after a member started to use it: usually seconds, but up to
-/// several minutes ("AWS KMS eventual consistency" in the Developer Guide). A deleted key is pending deletion for at
-/// least a week before it is unknown, so no revocation is missed.
+/// For this long after a member starts to use a key, "key not found" is not taken as a denial. Parts of KMS may not
+/// know a new key yet, usually for seconds, but up to several minutes ("AWS KMS eventual consistency" in the Developer
+/// Guide). This hides no revocation: a deleted key is pending deletion for at least a week before it is unknown.
 const SETTLING: Duration = Duration::from_secs(300);
 
 /// A denial reported by a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Reported {
+    /// The member id of the peer that reported last.
     pub(super) by: u64,
+    /// When the last report arrived.
     pub(super) at: Duration,
+    /// Whether any of the reports said that the denial is confirmed.
     pub(super) confirmed: bool,
 }
 
-/// The state of the key in one Region.
+/// The results and the schedule of the probes of one Region.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RegionState {
-    /// When this member started to use this key here.
+    /// When this member started to monitor this key in this Region. `SETTLING` is counted from here.
     pub(super) named: Duration,
-    /// The last observation.
+    /// The last observation, conclusive or not.
     pub(super) last: Option<Observation>,
     /// The last conclusive observation.
     pub(super) definite: Option<Observation>,
-    /// The start of the current conclusive verdict.
+    /// When the conclusive verdict last changed.
     pub(super) since: Duration,
-    /// The time of the last conclusive answer.
+    /// When the last conclusive probe ended in which this member was not cut off from the Region, or else when
+    /// monitoring began. `Policy::max_unreachable` is counted from here.
     pub(super) answered: Duration,
-    /// The start of the first probe that didn't reach it, without another answer since.
+    /// The start of the first probe of the current outage. `None` unless the last conclusive verdict is `Unreachable`.
     pub(super) lost_since: Option<Duration>,
-    /// The first unexplained refusal since access was last granted.
+    /// The start of the first probe with an unexplained refusal since access was last granted.
     pub(super) refused_since: Option<Duration>,
-    /// The start of uninterrupted access.
+    /// The start of the first probe in the current run of successful probes. Inconclusive probes don't end the run.
     pub(super) accessible_since: Option<Duration>,
-    /// Consecutive denials.
+    /// The number of denials since access was last granted. Outages and inconclusive probes don't reset the count.
     pub(super) denied: u32,
-    /// Whether a denial counted and was not cleared.
+    /// Whether the Region has denied access while it was relevant, and has not granted access since. A peer's report
+    /// also sets this if this member is cut off from the Region.
     pub(super) pending: bool,
+    /// A denial that a peer has reported, until a later probe of this member gets access.
     pub(super) reported: Option<Reported>,
-    /// Consecutive inconclusive answers.
+    /// The number of consecutive inconclusive probes.
     pub(super) no_verdicts: u32,
     /// When the last probe started.
     pub(super) asked: Option<Duration>,
+    /// Whether a probe is running.
     pub(super) in_flight: bool,
-    /// The running probe is for another key.
+    /// Whether the running probe was started for a replaced key, so that its result must be ignored.
     pub(super) stale: bool,
-    /// Ask at once.
+    /// Whether the next probe should start at once, regardless of the interval.
     pub(super) urgent: bool,
-    /// The fraction by which a pause is shortened.
+    /// The random fraction by which the next probe interval is shortened.
     pub(super) jitter: f64,
 }
 
 impl RegionState {
-    /// A Region without observations at `now`.
+    /// Creates the state of a Region whose monitoring begins at `now`.
     pub(super) fn new(now: Duration) -> Self {
         Self { named: now, since: now, answered: now, ..Self::default() }
     }
 
-    /// The same Region for another key, whose state is unknown. A running probe does not apply to it.
+    /// Returns a fresh state for this Region after the key was replaced. A running probe is marked as stale, and the
+    /// new key is probed as soon as no probe is running.
     pub(super) fn of_another_key(&self, now: Duration) -> Self {
         Self { in_flight: self.in_flight, stale: self.in_flight, urgent: true, ..Self::new(now) }
     }
 
-    /// The last conclusive verdict.
+    /// Returns the verdict of the last conclusive probe, if there was one.
     pub(super) fn verdict(&self) -> Option<Verdict> {
         self.definite.as_ref().map(|seen| seen.verdict)
     }
 
-    /// Whether the last probe could not reach the Region.
+    /// Whether the last conclusive probe found this member cut off from the Region (see `Observation::cut`).
     pub(super) fn cut(&self) -> bool {
         self.definite.as_ref().is_some_and(|seen| seen.cut)
     }
@@ -87,24 +98,26 @@ impl RegionState {
         self.last.as_ref().is_some_and(|seen| seen.verdict == Verdict::Accessible && seen.asked >= since)
     }
 
-    /// Whether a probe that started at `since` or later has been answered. Another one may be running already;
-    /// otherwise short intervals with slow answers could block a member forever.
+    /// Whether a probe that started at `since` or later has ended, with any result. A newer probe that is already
+    /// running doesn't matter: if answers are slower than the interval, one is always running, and waiting for it would
+    /// block a failover forever.
     pub(super) fn heard(&self, since: Duration) -> bool {
         self.last.as_ref().is_some_and(|seen| seen.asked >= since)
     }
 
-    /// A probe is started.
+    /// Records that a probe starts at `now`.
     pub(super) fn start(&mut self, now: Duration) {
         self.in_flight = true;
         self.urgent = false;
         self.asked = Some(now);
     }
 
-    /// Processes an observation. `counts`: the member depends on this Region.
-    pub(super) fn observe(&mut self, now: Duration, mut seen: Observation, counts: bool, jitter: f64) {
+    /// Records the result of a probe that has ended at `now`. `is_relevant` says whether the member depends on this
+    /// Region: only then does a denial become pending.
+    pub(super) fn observe(&mut self, now: Duration, mut seen: Observation, is_relevant: bool, jitter: f64) {
         self.in_flight = false;
         let settling = seen.asked < self.named + SETTLING;
-        if counts && settling && seen.verdict == Verdict::Denied && seen.code == "NotFoundException" {
+        if is_relevant && settling && seen.verdict == Verdict::Denied && seen.code == "NotFoundException" {
             seen.verdict = Verdict::NoVerdict;
         }
         if std::mem::take(&mut self.stale) {
@@ -137,13 +150,14 @@ impl RegionState {
                 self.refused_since = None;
                 self.denied = 0;
                 self.pending = false;
-                // A probe that started before the peer's report does not contradict it.
+                // A probe that started before the peer's report does not contradict the report, so keep the report and
+                // probe again at once.
                 self.reported = self.reported.take().filter(|reported| reported.at > seen.asked);
                 self.urgent |= self.reported.is_some();
             }
             Verdict::Denied => {
                 self.denied = self.denied.saturating_add(1);
-                self.pending |= counts;
+                self.pending |= is_relevant;
             }
             Verdict::Unreachable | Verdict::Misconfigured | Verdict::NoVerdict => {}
         }
@@ -155,28 +169,33 @@ impl RegionState {
         self.take_reported();
     }
 
-    /// Records a denial reported by a peer. If the member can reach the Region, it only causes an immediate probe.
+    /// Records a denial that peer `by` has reported. If this member is cut off from the Region, the denial becomes
+    /// pending. Otherwise the member's own probes decide.
     pub(super) fn hear(&mut self, now: Duration, by: u64, confirmed: bool) {
         let confirmed = confirmed || self.reported.as_ref().is_some_and(|reported| reported.confirmed);
         self.reported = Some(Reported { by, at: now, confirmed });
+        // Probe at once, unless this member is already confirming a denial. Reports must not shorten the confirmation.
         self.urgent |= self.denied == 0;
         self.take_reported();
     }
 
-    /// A peer's report counts when this member can't reach the Region.
+    /// Makes a denial that a peer has reported pending, if this member is cut off from the Region and so can't check
+    /// it.
     fn take_reported(&mut self) {
         if self.reported.is_some() && self.cut() {
             self.pending = true;
         }
     }
 
-    /// A peer confirmed a denial, and this member can't reach the Region.
+    /// Returns the id of the reporting peer, if a peer has confirmed a denial and this member is cut off from the
+    /// Region. The member must then shut down.
     pub(super) fn confirmed_by_report(&self) -> Option<u64> {
         let reported = self.reported.as_ref().filter(|reported| reported.confirmed)?;
         self.cut().then_some(reported.by)
     }
 
-    /// The report for peers.
+    /// Returns the denial to report to peers, if the last conclusive probe was denied because of the key's state. The
+    /// report is marked as confirmed after `confirmations` denials.
     pub(super) fn fact(&self, confirmations: u32) -> Option<DeniedFact> {
         let seen = self.definite.as_ref().filter(|seen| seen.verdict == Verdict::Denied && seen.fact)?;
         Some(DeniedFact {
@@ -186,6 +205,8 @@ impl RegionState {
         })
     }
 
+    /// Summarizes this state for display. `home` and `active` say whether this is the home Region and the active
+    /// Region.
     pub(super) fn view(&self, home: bool, active: bool) -> RegionView {
         RegionView {
             verdict: self.last.as_ref().map(|seen| seen.verdict),
@@ -202,38 +223,39 @@ impl RegionState {
     }
 }
 
-/// The state of a Region for display.
+/// The state of the key in one Region, for the member's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegionView {
-    /// The last verdict; `None` before the first.
+    /// The verdict of the last probe, or `None` before the first probe has ended.
     pub verdict: Option<Verdict>,
-    /// The start of the last conclusive verdict, since the member's start.
+    /// When the conclusive verdict last changed, as a time since the member's start.
     pub since: Duration,
-    /// The key's state there, if known.
+    /// The key's state in this Region, if the last conclusive probe found it out.
     pub key_state: Option<KeyState>,
-    /// The service's code of the last failure; empty after a success.
+    /// The service's error code in the last probe; empty after a success.
     pub code: String,
-    /// The help code; empty after a success.
+    /// The code of the help page for the last probe's failure; empty after a success.
     pub help: &'static str,
     /// When the last probe started, since the member's start.
     pub asked: Option<Duration>,
-    /// Consecutive denials.
+    /// The number of denials since access was last granted.
     pub denied_in_a_row: u32,
-    /// Whether a denial is being confirmed.
+    /// Whether a denial in this Region is pending: it can stop the member, and the Region has not granted access since.
     pub pending: bool,
-    /// Whether it is the home Region.
+    /// Whether this is the home Region.
     pub home: bool,
-    /// Whether it is the active Region.
+    /// Whether this is the Region that the member uses.
     pub active: bool,
 }
 
-/// A denial that results from the key's state, which is the same for all members.
+/// A denial that a member reports to its peers. Only denials that result from the key's state are reported, because
+/// they hold for all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeniedFact {
-    /// Where the key is denied.
+    /// The Region that denied access.
     pub region: Region,
-    /// Its state there, if known.
+    /// The key's state in that Region, if known.
     pub key_state: Option<KeyState>,
-    /// Whether the sender confirmed it.
+    /// Whether the reporting member has seen enough denials to confirm a revocation.
     pub confirmed: bool,
 }

@@ -1,9 +1,13 @@
-//! Which Regions a sealed member tries, and when.
+//! Decides in which Regions a sealed member tries to unwrap its master key, and when.
+//!
+//! The member tries in *rounds*, with growing pauses between them. A round goes beyond the home Region only if that
+//! Region is unreachable.
 //!
 //! Invariants:
 //! - Each round starts with the home Region.
-//! - While a denial of the home Region is stored, no other is tried; while one of another Region is stored, only the
-//!   home Region and that one are. Access there clears it, and access in the home Region clears all.
+//! - While a denial of the home Region is stored, no other Region is tried, so that a restart can't bypass a
+//!   revocation. While a denial of another Region is stored, only the home Region and the denying Region are tried.
+//!   Access in a Region clears that Region's denial, and access in the home Region clears all denials.
 //! - A sealed member never gives up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,39 +20,49 @@ use coffer_keyring::kms::{Region, help_codes};
 /// The next action of a sealed member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Request the keys in this Region.
+    /// Try to unwrap the master key in this Region, and pass the result to [`Rounds::answered`].
     Ask(Region),
-    /// Wait until this time (since the member's start), or for an event.
+    /// Wait until this time since the member's start, or until an event arrives, and then call [`Rounds::step`] again.
     Wait(Duration),
 }
 
-/// What a sealed member knows about its key. Times are since the member's start.
+/// Schedules a sealed member's attempts to unwrap its master key, and tracks the denials that limit those attempts. All
+/// times are durations since the member's start.
 #[derive(Clone, Debug)]
 pub struct Rounds {
     policy: Policy,
     key: WatchedKey,
+    /// The Region that an operator has chosen for this member. It is tried first if the home Region is unreachable.
     chosen: Option<Region>,
-    /// Stored denials.
+    /// The Regions with a pending denial, including denials that were stored before this start.
     denied: BTreeSet<Region>,
-    /// Consecutive denials of the home Region: their number, and the first and the last.
+    /// The number of denials by the home Region since this start, or since that Region last granted access.
     home_denials: u32,
+    /// The start of the attempt that got the first of the `home_denials`.
     home_denied_first: Duration,
+    /// The most recent of the `home_denials`.
     home_denied_last: Option<Observation>,
-    /// The last verdict of the home Region since this start.
+    /// The last conclusive verdict of the home Region since this start.
     home: Option<Verdict>,
-    /// Whether the home Region was unreachable then.
+    /// Whether the last conclusive attempt found this member cut off from the home Region.
     home_cut: bool,
-    /// Denials of the home Region reported by peers.
+    /// Whether a peer has reported a denial by the home Region, and that Region has not granted access since.
     reported: bool,
+    /// The Regions that remain to be tried in this round.
     queue: VecDeque<Region>,
+    /// The Region of the running attempt.
     asking: Option<Region>,
+    /// When the next round starts.
     next_round: Duration,
+    /// The pause after the current round. It doubles with each round, up to `Policy::retry_max`.
     pause: Duration,
+    /// The last conclusive answer of each Region, or the Region's first answer if none was conclusive.
     seen: BTreeMap<Region, Observation>,
 }
 
 impl Rounds {
-    /// A sealed member with the stored denials `denied`.
+    /// Creates the schedule of a sealed member, whose first round is due at once. `denied` has the Regions whose
+    /// denials were stored before this start, and `chosen` is an operator's override of the Region.
     pub fn new(policy: Policy, key: WatchedKey, denied: BTreeSet<Region>, chosen: Option<Region>) -> Self {
         Self {
             policy,
@@ -69,7 +83,8 @@ impl Rounds {
         }
     }
 
-    /// What to do at `now`. The returned Region counts as tried.
+    /// Returns what to do at `now`. After [`Step::Ask`], no further Region is returned until [`Self::answered`] is
+    /// called.
     pub fn step(&mut self, now: Duration) -> Step {
         if self.asking.is_some() {
             return Step::Wait(self.next_round);
@@ -87,8 +102,8 @@ impl Rounds {
         }
     }
 
-    /// Records the answer of the tried Region. After [`Verdict::Accessible`], the member has its keys, and only stored
-    /// denials remain.
+    /// Records the result of the attempt that has ended at `now`. After [`Verdict::Accessible`] the member has its
+    /// keys, and the caller needs only [`Self::denied`], to update the stored denials.
     pub fn answered(&mut self, now: Duration, seen: Observation) {
         let region = seen.region.clone();
         let verdict = seen.verdict;
@@ -108,13 +123,15 @@ impl Rounds {
         }
     }
 
+    /// Records an answer of the home Region. If that Region is unreachable, queues the other Regions for this round.
     fn home_answered(&mut self, seen: Observation) {
         let verdict = seen.verdict;
         let cut = seen.cut;
         match verdict {
             Verdict::NoVerdict => return,
             Verdict::Accessible => {
-                // The home Region decides at startup; denials of fallback Regions don't count.
+                // The member will unseal in the home Region. All other Regions are then fallbacks, whose denials don't
+                // count.
                 self.denied.clear();
                 self.reported = false;
                 self.home_denials = 0;
@@ -138,7 +155,9 @@ impl Rounds {
         }
     }
 
-    /// The Regions after home.
+    /// Returns the Regions to try while the home Region is unreachable, in order: the operator's choice, the configured
+    /// Regions, and the standby key. If denials are stored, returns only the denying Regions, and no Region if the home
+    /// Region is one of them.
     fn others(&self) -> VecDeque<Region> {
         let home = self.key.home();
         if self.denied.contains(home) {
@@ -156,7 +175,8 @@ impl Rounds {
         order
     }
 
-    /// Records a denial reported by a peer.
+    /// Records that a peer has reported a denial in `region`. Only reports about the home Region matter to a sealed
+    /// member, and they count as a denial only while the member is cut off from that Region.
     pub fn reported(&mut self, region: &Region) {
         if region == self.key.home() {
             self.reported = true;
@@ -164,7 +184,8 @@ impl Rounds {
         }
     }
 
-    /// A peer's report counts when this member can't reach the home Region.
+    /// Adopts a peer's report as a denial by the home Region, if this member is cut off from that Region and so can't
+    /// check. That also ends the round, so that the member doesn't unseal elsewhere.
     fn take_reported(&mut self) {
         if self.reported && self.home_cut {
             self.denied.insert(self.key.home().clone());
@@ -172,7 +193,8 @@ impl Rounds {
         }
     }
 
-    /// The settings, the operator's Region or the trusted key changed: starts a new round immediately.
+    /// Starts a new round at once, with the shortest pause, after the settings, the operator's choice of Region or the
+    /// trusted key have changed. Stored denials are kept.
     pub fn begin_again(&mut self, now: Duration, key: WatchedKey, chosen: Option<Region>) {
         if key.home() != self.key.home() {
             self.home = None;
@@ -188,10 +210,10 @@ impl Rounds {
         self.pause = self.policy.retry_min;
     }
 
-    /// Whether the Region may be selected now.
+    /// Checks that the Region may be changed now. `to` is the requested Region, if the change names one.
     ///
     /// # Errors
-    /// The reason if not.
+    /// A denial is pending, which the change could bypass, or the key can't exist in the Region `to`.
     pub fn may_change(&self, to: Option<&Region>) -> Result<(), ChangeRefused> {
         if let Some(region) = self.denied.first() {
             return Err(ChangeRefused::DenialPending { region: region.clone() });
@@ -199,14 +221,17 @@ impl Rounds {
         to.map_or(Ok(()), |region| self.key.check_region(region))
     }
 
-    /// The denials to store for a restart.
+    /// Returns the Regions with a pending denial. The caller stores them, so that a restart can't bypass a denial.
     pub fn denied(&self) -> &BTreeSet<Region> {
         &self.denied
     }
 
-    /// The report for peers: a denial that was the home Region's last answer. One from before an outage may be
-    /// obsolete, and peers in the same outage would shut down. Rounds are more frequent than a running member's probes,
-    /// so a confirmed denial also lasted as long.
+    /// Returns the denial to report to peers, if the home Region's last conclusive answer was a denial because of the
+    /// key's state. A denial from before an outage is not reported: it may be obsolete, and peers in the same outage
+    /// would shut down because of it.
+    ///
+    /// Rounds are more frequent than a running member's probes. So the report is marked as confirmed only if the
+    /// denials also span [`Policy::confirm`], as those of a running member do.
     pub fn notify(&self) -> Option<DeniedFact> {
         let denied_now = self.home == Some(Verdict::Denied);
         let seen = self.home_denied_last.as_ref().filter(|seen| denied_now && seen.fact)?;
@@ -218,7 +243,7 @@ impl Rounds {
         })
     }
 
-    /// All current alerts.
+    /// Derives all current alerts from the stored denials, the operator's override and the last answers.
     pub fn alerts(&self) -> BTreeSet<Alert> {
         let alert = |kind, region: &Region, code: &str, help| Alert {
             kind,
@@ -250,27 +275,29 @@ impl Rounds {
         alerts
     }
 
-    /// The key and its Region.
+    /// Returns the key that the member tries to unseal with, and the key's Regions.
     pub fn key(&self) -> &WatchedKey {
         &self.key
     }
 
-    /// The last answer of each Region.
+    /// Returns the last conclusive answer of each Region that was tried, or the Region's first answer if none was
+    /// conclusive.
     pub fn seen(&self) -> &BTreeMap<Region, Observation> {
         &self.seen
     }
 
-    /// Consecutive denials of the home Region.
+    /// Returns the number of denials by the home Region since this start, or since that Region last granted access.
     pub fn home_denials(&self) -> u32 {
         self.home_denials
     }
 
-    /// What keeps the member sealed: the home Region's answer, or an earlier denial.
+    /// Returns the answer that explains why the member is sealed: the home Region's last denial, even if an outage has
+    /// followed, or else that Region's last answer. `None` before the home Region's first answer.
     pub fn cause(&self) -> Option<&Observation> {
         self.home_denied_last.as_ref().or_else(|| self.seen.get(self.key.home()))
     }
 
-    /// When the next round starts.
+    /// Returns when the next round starts.
     pub fn next_round(&self) -> Duration {
         self.next_round
     }

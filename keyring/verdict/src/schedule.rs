@@ -1,41 +1,46 @@
-//! When a Region is probed next.
+//! Computes when a running member probes a Region next.
 
 use std::time::Duration;
 
 use super::Policy;
 use super::region_state::RegionState;
 
-/// Fallback Regions are probed this many times less often: nothing depends on them, but a customer should learn of a
-/// lost one within minutes.
-const FALLBACK: u32 = 4;
+/// The factor by which the probe interval of a fallback Region is longer. Nothing depends on a fallback, but a customer
+/// should learn within minutes that one is unusable.
+const FALLBACK_FACTOR: u32 = 4;
 
-/// The largest factor for the interval under throttling. Longer pauses would hide a revocation for too long.
-const MOST_BACK_OFF: u32 = 4;
+/// The largest factor by which throttling lengthens the probe interval. Longer pauses would hide a revocation for too
+/// long.
+const MAX_BACKOFF_FACTOR: u32 = 4;
 
-/// When the Region of `state` is probed next; `None` during a probe. `counts`: the Region is relevant.
-pub(super) fn due(policy: &Policy, state: &RegionState, counts: bool) -> Option<Duration> {
+/// Returns when the Region with `state` is probed next, or `None` while a probe is running. The time is zero if the
+/// probe is urgent or is the Region's first. `is_relevant` is false for a fallback Region, which is probed less often.
+pub(super) fn due(policy: &Policy, state: &RegionState, is_relevant: bool) -> Option<Duration> {
     if state.in_flight {
         return None;
     }
     let Some(asked) = state.asked.filter(|_| !state.urgent) else { return Some(Duration::ZERO) };
-    Some(asked + pause(policy, state, counts))
+    Some(asked + pause(policy, state, is_relevant))
 }
 
-fn pause(policy: &Policy, state: &RegionState, counts: bool) -> Duration {
+/// Returns the time from the start of a Region's last probe to the start of its next probe.
+fn pause(policy: &Policy, state: &RegionState, is_relevant: bool) -> Duration {
     let unconfirmed = state.denied > 0 && state.denied < policy.confirmations;
     let plain = if state.pending || unconfirmed {
-        // The first and the last denial must be a whole `confirm` apart: this isn't shortened.
+        // No jitter here: the first and the last denial of a confirmation must be a full `Policy::confirm` apart.
         policy.spacing()
-    } else if counts {
+    } else if is_relevant {
         policy.interval.mul_f64(1.0 - state.jitter.clamp(0.0, 1.0))
     } else {
-        policy.interval * FALLBACK
+        policy.interval * FALLBACK_FACTOR
     };
     if state.no_verdicts == 0 {
         return plain;
     }
+    // Back off exponentially while probes are inconclusive, which usually means throttling.
     let factor = 2u32.saturating_pow(state.no_verdicts.min(16));
-    // A denial that is being confirmed is never delayed by more than an interval.
-    let most = if state.pending { policy.interval } else { policy.interval * MOST_BACK_OFF };
+    // While a denial is pending, the backoff is limited to one interval, so that throttling can't delay the
+    // confirmation for long.
+    let most = if state.pending { policy.interval } else { policy.interval * MAX_BACKOFF_FACTOR };
     plain.saturating_mul(factor).min(most.max(plain))
 }

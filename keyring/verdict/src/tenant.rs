@@ -1,4 +1,5 @@
-//! Decides from a member's probes whether it may keep a tenant's key. A tenant has one Region, and no failover.
+//! Decides from a member's probes of a tenant's customer key whether the member may keep that tenant's key. Unlike the
+//! replica set's key, a tenant's customer key has one Region and no failover.
 
 use std::time::Duration;
 
@@ -6,31 +7,35 @@ use super::Policy;
 use coffer_keyring::health::Verdict;
 use coffer_keyring::planted;
 
-/// What a member knows of a tenant's key.
+/// Whether a member may use a tenant's key, according to the probes so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TenantAccessState {
-    /// It was granted, and no revocation is confirmed.
+    /// The key service has granted access, and no revocation has been confirmed since. An outage doesn't end this
+    /// state.
     Granted,
-    /// It is denied.
+    /// Access is revoked: this member or a peer has confirmed a denial, or the member was denied before it had the key.
+    /// Only a successful probe ends this state.
     Revoked,
-    /// The service has neither granted nor denied it since this member started.
+    /// The key service has neither granted nor denied access yet.
     Unavailable,
 }
 
-/// The probes of one tenant's key on one member.
+/// Tracks one member's probes of one tenant's customer key, and derives the access state and the time of the next
+/// probe.
 #[derive(Clone, Debug)]
 pub struct TenantMachine {
     policy: Policy,
     access_state: TenantAccessState,
-    /// Since the last grant.
+    /// The number of denials since the last successful probe.
     denials: u32,
+    /// Whether the last probe was denied.
     is_denied: bool,
-    /// The next pause without the key.
+    /// The next pause between probes while the member lacks the key. It doubles after each use.
     retry: Duration,
 }
 
 impl TenantMachine {
-    /// For a member that has no key yet.
+    /// Creates the machine for a member that doesn't have the tenant's key yet.
     pub fn new(policy: Policy) -> Self {
         Self {
             policy,
@@ -41,27 +46,32 @@ impl TenantMachine {
         }
     }
 
-    /// Takes the verdict of a probe, and returns the time from its start to that of the next. `is_reported`: a peer had
-    /// confirmed a denial when it began.
+    /// Records the verdict of a probe, and returns the time from the start of that probe to the start of the next.
+    ///
+    /// `is_reported` says whether a peer had confirmed a denial when the probe began. In that case any verdict other
+    /// than `Accessible` revokes access at once.
     pub fn probed(&mut self, verdict: Verdict, is_reported: bool) -> Duration {
         if verdict == Verdict::Accessible {
             *self = Self { access_state: TenantAccessState::Granted, ..Self::new(self.policy) };
             return self.policy.interval;
         }
-        // Planted: an outage locks; a peer's word is ignored.
+        // Planted: an outage counts as a denial and locks the tenant; a peer's confirmed denial is ignored.
         self.is_denied = verdict == Verdict::Denied || planted!(TenantOutageLocks);
         let is_reported = is_reported && !planted!(TenantPeerIgnored);
         self.denials = self.denials.saturating_add(self.is_denied.into());
         let has_key = self.access_state == TenantAccessState::Granted;
+        // Confirmation keeps a spurious denial from locking a tenant that is in use. Without the key, one denial is
+        // enough.
         if is_reported || self.has_confirmed() || (self.is_denied && !has_key) {
             self.access_state = TenantAccessState::Revoked;
         }
         match self.access_state {
             TenantAccessState::Granted if self.denials == 0 => self.policy.interval,
-            // Peers act on a confirmation, so it takes as long without the key as with it.
+            // Peers act on this member's confirmation, so the denials are spaced as usual even if the member has no key
+            // to lose.
             _ if (1..self.policy.confirmations).contains(&self.denials) => self.policy.spacing(),
             _ => {
-                // Half an interval at most, so that a key that is back is in use within one.
+                // Back off to at most half an interval, so that a restored key is in use again within one interval.
                 let pause = self.retry.min(self.policy.interval / 2);
                 self.retry = pause * 2;
                 pause
@@ -69,20 +79,23 @@ impl TenantMachine {
         }
     }
 
-    /// Notes that the last probe has unwrapped the key, although another of its calls failed. That suffices for a member's
-    /// first use of the key. It doesn't end a denial, which the failed call might have repeated.
+    /// Records that the last probe has unwrapped the tenant's key, even if another call of that probe failed. That is
+    /// enough for the member's first use of the key. It doesn't end a revocation, because the failed call might have
+    /// been denied again.
     pub fn unwrapped(&mut self) {
         if self.access_state == TenantAccessState::Unavailable {
             self.access_state = TenantAccessState::Granted;
         }
     }
 
-    /// What follows from the probes so far.
+    /// Returns whether the member may use the tenant's key, according to the probes so far.
     pub fn access_state(&self) -> TenantAccessState {
         self.access_state
     }
 
-    /// Whether its own probes confirm a denial that still holds. Only that is told to peers, so no rumour circles.
+    /// Whether this member's own probes have confirmed a denial, and the last probe was still denied. Only such a
+    /// denial is reported to peers. If members passed on each other's reports, an obsolete report could circulate
+    /// forever.
     pub fn has_confirmed(&self) -> bool {
         self.is_denied && self.denials >= self.policy.confirmations
     }
@@ -94,7 +107,8 @@ mod tests {
 
     use super::*;
 
-    /// `a`ccessible, `d`enied, `u`nreachable, `m`isconfigured, `t`hrottled; a capital after a peer's confirmation.
+    /// Runs one probe for each letter: `a`ccessible, `d`enied, `u`nreachable, `m`isconfigured or `t`hrottled. A capital
+    /// letter means that a peer had confirmed a denial. Returns the machine and the sum of its pauses.
     fn after(probes: &str) -> (TenantMachine, Duration) {
         let mut machine = TenantMachine::new(Policy::default());
         let mut time = Duration::ZERO;

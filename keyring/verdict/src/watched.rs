@@ -1,14 +1,14 @@
-//! The monitored key and its Regions.
+//! The customer key that a member monitors, and the Regions in which the member can use the key.
 
 use coffer_keyring::KeyVersion;
 use coffer_keyring::kms::{KeyName, KeyNameError, Region};
 
-/// The key that wraps this member's master key, and its Regions.
+/// The customer key that wraps this member's master key, with its Regions and the standby key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchedKey {
-    /// The key, by its ARN in any Region.
+    /// The name of the customer key. For a multi-Region key of AWS, this can be the ARN in any Region.
     pub cmk: KeyName,
-    /// Home first; never empty.
+    /// The configured Regions, beginning with the home Region. Never empty.
     pub regions: Vec<Region>,
     /// The version of the settings that list the Regions.
     pub settings_version: u64,
@@ -19,34 +19,34 @@ pub struct WatchedKey {
 /// Why a Region can't be selected, or settings can't be changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeRefused {
-    /// A denial is pending.
+    /// A denial is pending, and the change could bypass a revocation.
     #[error(
         "access to the key in {region} was denied: until it is restored there, neither the Region nor the \
          key can be changed, so that a revocation can't be bypassed"
     )]
     DenialPending {
-        /// Where.
+        /// The Region that denied access.
         region: Region,
     },
-    /// The key exists only in another Region.
+    /// The key is a single-Region key in a Region other than the requested one.
     #[error(
         "{cmk} is a single-Region key: it exists only in {}, not in {wanted}, and can't be converted to a \
          multi-Region key; create a multi-Region key (its id starts with mrk-), replicate it to {wanted} \
          and switch to it with `coffer kms set-cmk`", cmk.region()
     )]
     SingleRegion {
-        /// The key.
+        /// The single-Region key.
         cmk: Box<KeyName>,
         /// The requested Region.
         wanted: Region,
     },
-    /// The key's service has no Regions.
+    /// The key's service has no Regions, or the requested Region is the placeholder for the standby key.
     #[error(transparent)]
     NoRegions(KeyNameError),
 }
 
 impl ChangeRefused {
-    /// The help code.
+    /// Returns the code of the help page that explains the refusal.
     pub fn help(&self) -> &'static str {
         match self {
             Self::DenialPending { .. } => "CK0034",
@@ -57,17 +57,20 @@ impl ChangeRefused {
 }
 
 impl WatchedKey {
-    /// The first Region in the settings, or the key's own if they list none.
+    /// Returns the home Region: the first Region in the settings, or the Region in the key's name if the settings list
+    /// none.
     pub fn home(&self) -> &Region {
         self.regions.first().unwrap_or_else(|| self.cmk.region())
     }
 
-    /// Where the master key can be unwrapped: the Regions, then [`Region::standby`] if there is a standby key.
+    /// Returns all places where the master key can be unwrapped: the configured Regions, followed by
+    /// [`Region::standby`] if there is a standby key.
     pub fn places(&self) -> Vec<Region> {
         self.regions.iter().cloned().chain(self.standby.as_ref().map(|_| Region::standby())).collect()
     }
 
-    /// The name of the key that is used in `place`; `None` if there can be none.
+    /// Returns the name of the key to use in `place`: the standby key for [`Region::standby`], and otherwise the
+    /// customer key's replica in that Region. `None` if no such key can exist.
     pub fn key_in(&self, place: &Region) -> Option<KeyName> {
         match &self.standby {
             Some((standby, _)) if place.is_standby() => Some(standby.clone()),
@@ -75,10 +78,12 @@ impl WatchedKey {
         }
     }
 
-    /// Whether an operator can choose `region` at all.
+    /// Checks that the customer key can exist in `region`, so that an operator may choose that Region. This looks only
+    /// at the key's name, and doesn't show that a replica exists.
     ///
     /// # Errors
-    /// The key is not there.
+    /// The key is a single-Region key of another Region, its service has no Regions, or `region` is the placeholder for
+    /// the standby key.
     pub fn check_region(&self, region: &Region) -> Result<(), ChangeRefused> {
         match self.cmk.in_region(region) {
             Ok(_) => Ok(()),

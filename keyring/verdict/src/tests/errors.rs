@@ -1,4 +1,4 @@
-//! All errors of KMS and STS, and the reactions of running and starting members.
+//! Tests how running and starting members react to each error of KMS and STS.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,22 +12,22 @@ use coffer_keyring::kms::{ErrorFacts, KeyState, KmsError, KmsErrorClass, Region}
 /// The decision of a running member if the error lasts.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Runs {
-    /// It serves, and reports a problem.
+    /// The member serves, and reports a problem.
     Degraded,
-    /// It continues to serve.
+    /// The member continues to serve normally.
     On,
-    /// It shuts down once the denial is confirmed.
+    /// The member shuts down once the denial is confirmed.
     Stops,
 }
 
 /// The reaction of a starting member, which always stays sealed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Starts {
-    /// It tries the other Regions.
+    /// The member tries the other Regions.
     AsksOthers,
-    /// It retries the home Region.
+    /// The member retries the home Region.
     AsksHome,
-    /// It retries only the home Region until that grants access.
+    /// The member tries only the home Region until that Region grants access.
     HomeOnly,
 }
 
@@ -126,7 +126,7 @@ fn seen(row: &Row, rule: KeyStoreRule, asked: Duration) -> Observation {
     Observation::new(&outcome(row), rule, asked)
 }
 
-/// The decision of a member with a single-Region key if every probe ends like this.
+/// Returns the decision of a running member with a single-Region key, if every probe fails with the error in `row`.
 fn runs(row: &Row, policy: Policy) -> Runs {
     let mut machine = Machine::new(policy, key(SINGLE, &[home()]), home(), Duration::ZERO, None);
     let mut now = Duration::ZERO;
@@ -153,8 +153,8 @@ fn runs(row: &Row, policy: Policy) -> Runs {
     }
 }
 
-/// Which Regions a member with a multi-Region key tries at startup if the home Region answers like this and is
-/// unavailable afterwards.
+/// Returns which Regions a starting member with a multi-Region key tries, if the home Region first fails with the error
+/// in `row` and is then unreachable.
 fn starts(row: &Row, policy: Policy) -> Starts {
     let keys = key(MULTI, &[home(), away()]);
     let mut rounds = Rounds::new(policy, keys, BTreeSet::new(), None);

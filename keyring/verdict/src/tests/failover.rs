@@ -1,4 +1,4 @@
-//! When a running member changes its Region.
+//! Tests of when a running member changes its Region.
 
 use super::rules::{HOUR, single};
 use super::scene::{Answer, MULTI, Scene, away, far, home, key, secs};
@@ -29,7 +29,8 @@ fn the_second_region_being_out_too_the_third_is_taken() {
     assert_eq!(scene.last.active, far());
 }
 
-/// The denying home Region is probed again before the second Region has been unreachable for long enough.
+/// The silent second Region takes longer to time out than the probe interval, so a probe of it is always running. The
+/// member must still move on to the third Region.
 #[test]
 fn answers_slower_than_the_interval_do_not_keep_a_member_from_failing_over() {
     let policy = Policy { interval: secs(1), confirm: secs(2), ..Policy::default() };
@@ -143,7 +144,7 @@ fn an_unknown_caller_elsewhere_is_a_region_that_is_not_enabled() {
     let alerts: Vec<_> = scene.last.alerts.iter().map(|alert| (alert.kind, alert.help)).collect();
     assert_eq!(alerts, [(AlertKind::ReplicaUnusable, "CK0024")], "the credentials work at home");
     assert_eq!(scene.last.access_state, AccessState::Serve);
-    // If the member depends on the answer, it is a denial.
+    // In the home Region, the same error is a denial.
     scene.set(&home(), Answer::Unknown);
     scene.run_until(HOUR, |scene| !scene.serves());
 }
@@ -180,7 +181,7 @@ fn a_member_returns_home_after_ten_minutes_of_access_there() {
     let took = scene.run_until(HOUR, |scene| scene.last.active == home());
     assert!(took >= secs(600) && took <= secs(660), "{took:?}");
     assert_eq!(scene.last.access_state, AccessState::Serve);
-    // An interruption restarts it.
+    // Another outage of the home Region restarts the ten minutes.
     scene.set(&home(), Answer::Out);
     scene.run_until(HOUR, |scene| scene.last.active == away());
     scene.set(&home(), Answer::Works);

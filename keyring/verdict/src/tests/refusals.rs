@@ -1,4 +1,4 @@
-//! Answers that are neither a grant, nor a denial, nor an outage.
+//! Tests of answers that are neither a grant, nor a denial, nor an outage.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ fn refused(region: &Region) -> ProbeOutcome {
     ProbeOutcome::failed(region, Cause::UnexplainedRefusal.error("HTTP 403 not today").into())
 }
 
-/// The decision after `seconds` in which the standby key works, and the customer key gives `answer` for each second.
+/// Runs a member for `seconds`, and returns its last decision. The standby key always works, and `answer` gives the
+/// outcome of a probe of the customer key at each second.
 fn after(policy: Policy, seconds: u64, answer: impl Fn(&Region, u64) -> ProbeOutcome) -> Decision {
     let cmk = KeyName::parse("vault://vault.test/transit/coffer").unwrap();
     let home = cmk.region().clone();

@@ -1,4 +1,4 @@
-//! Every rule of a sealed member, by name.
+//! Tests of the rules by which a sealed member tries Regions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +23,8 @@ impl Sealed {
         Self { rounds: Rounds::new(Policy::default(), keys, denied, chosen), now: Duration::ZERO }
     }
 
-    /// One round with these answers: the Regions that were tried. A Region that grants access ends it.
+    /// Runs one round in which each Region answers as `answer` says, and returns the Regions that were tried. The round
+    /// ends when a Region grants access.
     fn round(&mut self, answer: impl Fn(&Region) -> Answer) -> Vec<Region> {
         let mut asked = Vec::new();
         loop {
@@ -90,7 +91,7 @@ fn a_replica_that_had_denied_while_it_was_in_use_is_not_gone_round() {
     assert_eq!(sealed.round(answers), [home(), away()], "the third is not asked");
     assert_eq!(sealed.round(out_at_home), [home(), away()], "access there clears it");
     assert!(sealed.rounds.denied().is_empty());
-    // And the home Region decides at a start.
+    // Access in the home Region also clears the stored denial of another Region.
     let mut sealed = Sealed::new(&[away()]);
     assert_eq!(sealed.round(|_| Answer::Works), [home()]);
     assert!(sealed.rounds.denied().is_empty());

@@ -45,12 +45,12 @@ fn a_key_that_parts_of_kms_do_not_know_yet_stops_nobody() {
     scene.set(&home(), Answer::Works);
     scene.run(secs(200));
     assert_eq!(scene.last.access_state, AccessState::Serve);
-    // After that it is a regular denial.
+    // After the first five minutes, "key not found" is a regular denial.
     scene.set(&home(), Answer::Missing);
     let took = scene.run_until(HOUR, |scene| !scene.serves());
     assert!(took <= Policy::default().longest_to_decision(), "{took:?}");
 
-    // A missing key is a denial too, once KMS must know it.
+    // A key that is missing from the start is denied too, once all of KMS should know it.
     let mut scene = single();
     scene.set(&home(), Answer::Missing);
     let took = scene.run_until(HOUR, |scene| !scene.serves());
@@ -111,7 +111,7 @@ fn throttling_is_neither_an_outage_nor_a_revocation() {
     assert_eq!(scene.last.access_state, AccessState::Serve);
     assert_eq!(scene.last.active, home(), "no failover");
     assert_eq!(scene.alert(AlertKind::KmsThrottled), Some(&home()));
-    // With an interval of 30 s it would be 20 times.
+    // Without backoff, the interval of 30 s would give 20 probes.
     assert!((4..=8).contains(&scene.asked(&home())), "it backs off: {}", scene.asked(&home()));
     scene.set(&home(), Answer::Works);
     scene.run(secs(130));
@@ -129,7 +129,7 @@ fn throttled_between_two_denials_the_count_stands() {
     assert!(scene.alert(AlertKind::DenialPending).is_some());
     scene.set(&home(), Answer::Disabled);
     let before = scene.asked(&home());
-    // Delayed by at most one interval, and one denial suffices.
+    // The backoff delays the next probe by at most one interval, and one more denial confirms the revocation.
     scene.run_until(secs(31), |scene| !scene.serves());
     assert!(scene.asked(&home()) <= before + 2);
 }
@@ -183,7 +183,7 @@ fn a_member_that_can_look_itself_looks_at_once_and_decides_itself() {
     assert_eq!(scene.asked(&home()), before + 1, "at once");
     scene.run(HOUR);
     assert_eq!(scene.last.access_state, AccessState::Serve, "it has access: the peer was wrong, or late");
-    // Reports from before its access don't count later.
+    // The member has had access since the report, so the report doesn't count in a later outage.
     scene.set(&home(), Answer::Silent);
     scene.run(HOUR);
     assert!(scene.serves());
@@ -267,7 +267,7 @@ fn a_restart_does_not_set_back_for_how_long_home_was_silent() {
         machine.on(secs(100), Event::Tick).access_state,
         AccessState::ShutDown(Stop::Silent { .. })
     ));
-    // An answer of the home Region ends it, and so does access there at the start.
+    // The silence from before the start is forgotten when the home Region answers, or if the member unsealed there.
     let mut machine = started;
     machine.on(secs(5), seen(Answer::Works, 0));
     machine.on(secs(40), seen(Answer::Out, 35));
@@ -276,7 +276,7 @@ fn a_restart_does_not_set_back_for_how_long_home_was_silent() {
     assert_eq!(at_home.home_is_cut(), Some(false));
 }
 
-/// A DNS server can direct a member to a public address, which it refuses: this counts as an outage.
+/// A DNS server can direct a member to a public address, which the member refuses to call. That counts as an outage.
 #[test]
 fn a_way_that_is_not_taken_is_as_good_as_cut() {
     let policy = Policy { max_unreachable: Some(secs(900)), ..Policy::default() };
@@ -338,7 +338,7 @@ fn an_operators_choice_is_used_and_kept() {
     scene.run(HOUR);
     assert_eq!(scene.last.active, far(), "it does not return home by itself");
     assert_eq!(scene.alert(AlertKind::Override), Some(&far()));
-    // An outage there is an outage; then it returns to the selected Region.
+    // An outage of the chosen Region causes a normal failover, and the member returns there afterwards.
     scene.set(&far(), Answer::Out);
     scene.run_until(HOUR, |scene| scene.last.active != far());
     assert_eq!(scene.last.active, home());
@@ -375,14 +375,15 @@ fn a_choice_from_before_a_start_is_used_from_its_first_access() {
         seen: answer.observe(&region, secs(asked)),
         jitter: 0.0,
     };
-    // Its owner disabled it: otherwise, a member that uses the home Region would stop and start again forever.
+    // A denial in the chosen Region must not count before the member uses that Region. Otherwise the member would stop,
+    // unseal in the home Region and stop again, forever.
     let mut denied = machine.clone();
     for _ in 0..3 {
         let decision = denied.on(secs(1), seen(far(), Answer::Disabled, 0));
         assert_eq!((decision.active, decision.access_state), (home(), AccessState::Serve));
     }
     assert_eq!(machine.on(secs(1), seen(far(), Answer::Works, 0)).active, far());
-    // If it becomes unreachable after it was used, the member returns to it as to the home Region.
+    // Once the chosen Region has been used, a return there waits for `failback_after`, as for the home Region.
     machine.on(secs(3), seen(far(), Answer::Out, 2));
     assert_eq!(machine.on(secs(4), seen(home(), Answer::Works, 3)).active, home());
     assert_eq!(machine.on(secs(6), seen(far(), Answer::Works, 5)).active, home());

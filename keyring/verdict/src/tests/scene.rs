@@ -1,4 +1,4 @@
-//! One member in simulated time.
+//! A test harness that runs one member's `Machine` in simulated time, against scripted answers of the Regions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,11 +10,13 @@ use coffer_keyring::kms::Region;
 pub(super) const SINGLE: &str =
     "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 
-/// A running member, and its view of the Regions.
+/// A running member, and the answers that its probes get.
 pub(super) struct Scene {
     pub(super) machine: Machine,
     pub(super) now: Duration,
+    /// How each Region answers the next probes.
     pub(super) answers: BTreeMap<Region, Answer>,
+    /// The machine's most recent decision.
     pub(super) last: Decision,
     /// Probes in progress: when they end, and their results.
     under_way: Vec<(Duration, Observation)>,
@@ -58,6 +60,7 @@ impl Scene {
         self.act(decision);
     }
 
+    /// Checks a decision against the machine's invariants, and starts the decision's probes.
     fn act(&mut self, decision: Decision) {
         let changed = decision.active != self.last.active;
         let settings = decision.denied.is_empty() || self.last.denied.is_empty();
@@ -75,7 +78,8 @@ impl Scene {
         self.last = decision;
     }
 
-    /// Advances to the next event, at most until `until`. False if there are no more events.
+    /// Advances the time to the next event and processes that event. Returns false, with the time at `until`, if no
+    /// event is due by then.
     fn step(&mut self, until: Duration) -> bool {
         let ends = self.under_way.iter().map(|(at, _)| *at).min();
         let next = [ends, self.last.wake].into_iter().flatten().min();
@@ -100,7 +104,7 @@ impl Scene {
         while self.step(until) {}
     }
 
-    /// Runs until `condition`, at most for `time`; returns how long it took.
+    /// Runs until `condition` holds, and returns how long that took. Panics if it takes longer than `time`.
     pub(super) fn run_until(&mut self, time: Duration, condition: impl Fn(&Self) -> bool) -> Duration {
         let start = self.now;
         let until = self.now + time;

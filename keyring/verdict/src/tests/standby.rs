@@ -1,4 +1,4 @@
-//! A standby key serves outages, and nothing else.
+//! Tests that a member uses the standby key during an outage, and for nothing else.
 
 use std::time::Duration;
 
