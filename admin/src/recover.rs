@@ -1,7 +1,7 @@
 //! `coffer-admin recover`: continues with records that were restored from a backup, perhaps on a new replica set.
 //!
 //! Invariants:
-//! - No record goes back behind its local copy: that would restore revoked rights.
+//! - No record is rolled back behind its local copy: that would restore revoked rights.
 //! - The configuration changes last, so the command can be run again after a failure.
 
 use std::fs;

@@ -115,7 +115,7 @@ impl Server {
                 accepted = listener.accept() => accepted,
                 _ = reload.tick() => {
                     let renewed = WebsiteTls::load(&config.certificate);
-                    tls = renewed.inspect_err(|error| tracing::error!(%error, "keeping the old certificate")).unwrap_or(tls);
+                    tls = renewed.inspect_err(|error| tracing::error!(%error, "can't reload the certificate; keeping the old one")).unwrap_or(tls);
                     continue;
                 }
             };

@@ -135,7 +135,7 @@ impl Caller {
                 return last_answer(earlier).unwrap_or_else(|| Err(trail.end()));
             };
             let budget = try_budget(plan.share, left, next_try);
-            // An explicit limit of the first try means that it should be repeated.
+            // An explicit limit of the first try means that the call should be retried.
             let is_kept = next_try.is_none();
             next_try = next_try.map(|limit| limit.saturating_mul(2));
             let connection = connect(&address)?;

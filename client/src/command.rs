@@ -88,7 +88,7 @@ impl Kind {
         };
         match command.keys().next().map(String::as_str) {
             Some("getMore" | "cloneCollectionAsCapped" | "createUser" | "dropUser") => Self::Once,
-            // The caller runs a transaction by itself: only its end can be repeated.
+            // The caller runs a transaction by itself: only its end can be retried.
             Some("commitTransaction" | "abortTransaction") => Self::Write,
             _ if command.contains_key("autocommit") => Self::Once,
             Some("aggregate")

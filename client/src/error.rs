@@ -72,7 +72,7 @@ pub enum Error {
         /// The last answer.
         message: String,
     },
-    /// The write may or may not have taken effect, or may still do so. Read the data to find out; repeating it as a new
+    /// The write may or may not have taken effect, or may still do so. Read the data to find out; retrying it as a new
     /// write may apply it twice.
     #[error("the outcome of the write is unknown after {}: {last}", seconds(.after))]
     OutcomeUnknown {

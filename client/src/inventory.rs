@@ -1,4 +1,4 @@
-//! Every key that can open anything of a replica set. Each member has such a list in its status.
+//! Every key that can decrypt anything of a replica set. Each member has such a list in its status.
 
 pub use coffer_proto::inventory::*;
 use serde_json::Value;

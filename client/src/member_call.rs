@@ -14,7 +14,7 @@ use crate::verdict::{Failure, Verdict, classify};
 use crate::{Error, Result};
 
 impl Caller {
-    /// Calls the leader. With [`Plan::ADMIN`], a request that may have taken effect is not repeated, since these calls
+    /// Calls the leader. With [`Plan::ADMIN`], a request that may have taken effect is not retried, since these calls
     /// have no retry token.
     pub(crate) async fn ask_leader<Q, T, F, Fut>(&self, plan: Plan, message: Q, send: F) -> Result<T>
     where

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - A statement is sent once. If it has no answer, its transaction is never committed.
-//! - A commit is repeated until a leader knows its outcome, or the deadline passes.
+//! - A commit is retried until a leader knows its outcome, or the deadline passes.
 //! - A transaction has its session until it has ended with an answer.
 
 use std::sync::atomic::{AtomicUsize, Ordering};

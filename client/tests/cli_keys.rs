@@ -310,14 +310,14 @@ async fn a_region_is_an_override_where_nobody_leads() {
         member.seal("KMS does not answer");
     }
     let both = [&one, &two];
-    let reported = out(&run_on(&both, &["kms", "set-region", "us-west-2", "--all"]).await);
+    let printed = out(&run_on(&both, &["kms", "set-region", "us-west-2", "--all"]).await);
     let expected = format!(
         "member 1 ({}) uses us-west-2\nmember 2 ({}) uses us-west-2\n! the replica set has no leader: this overrides \
          single members only; the replica set's settings are unchanged. Remove the override with `coffer kms \
          clear-override`, or with the next `coffer kms set-region` once there is a leader\n",
         one.address, two.address
     );
-    assert_eq!(reported, expected);
+    assert_eq!(printed, expected);
     let sent = [("us-west-2".to_owned(), String::new())];
     assert_eq!((overrides(&one), overrides(&two)), (sent.to_vec(), sent.to_vec()));
     out(&run_on(&both, &["kms", "set-region", "us-west-2"]).await);

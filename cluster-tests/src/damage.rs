@@ -23,7 +23,7 @@ pub struct DamagedFile {
     /// Where it is.
     pub path: PathBuf,
     offset: u64,
-    /// The header, which tells the file from a peer's copy of the same name, and the byte after the flip.
+    /// The header, which distinguishes the file from a peer's copy of the same name, and the byte after the flip.
     content: ([u8; HEADER_LEN], u8),
 }
 

@@ -56,14 +56,14 @@ mod tests {
     #[test]
     fn versions_and_files_that_are_not_sealed_are_found() {
         let dir = tempfile::tempdir().unwrap();
-        let sealed = |name: &str, version: u32| {
+        let write_encrypted = |name: &str, version: u32| {
             let mut bytes = vec![0; 200];
             bytes[..8].copy_from_slice(MAGIC);
             bytes[KEY_VERSION].copy_from_slice(&version.to_le_bytes());
             std::fs::write(dir.path().join(name), bytes).unwrap();
         };
-        sealed("a", 1);
-        sealed("b", 0x0201);
+        write_encrypted("a", 1);
+        write_encrypted("b", 0x0201);
         std::fs::write(dir.path().join("LOCK"), "").unwrap();
         assert_eq!(encrypted_headers(dir.path()).unwrap().versions, BTreeSet::from([1, 0x0201]));
 

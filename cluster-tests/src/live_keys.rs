@@ -15,7 +15,7 @@ use sha2::Sha256;
 
 use crate::memory_scan::Needles;
 
-/// The first bytes of an encrypted file; the header is described in the storage crate's page on sealed files.
+/// The first bytes of an encrypted file; the header is described in the storage crate's page on encrypted files.
 const MAGIC: &[u8] = b"COFFERSF";
 const HEADER: usize = 80;
 

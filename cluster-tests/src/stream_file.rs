@@ -1,7 +1,7 @@
 //! Finds the frames of an encrypted stream file (a WAL) without a key, so that a test can truncate it between two
 //! frames.
 //!
-//! The layout is described in the storage crate's page on sealed files: a header of 80 bytes, then frames of 28 bytes
+//! The layout is described in the storage crate's page on encrypted files: a header of 80 bytes, then frames of 28 bytes
 //! of header (the first four are the length of the plaintext, little-endian), the ciphertext and a 16-byte tag.
 
 use std::fs::{self, OpenOptions};
@@ -23,7 +23,7 @@ const MAGIC: &[u8] = b"COFFERSF";
 pub fn frame_ends(path: &Path) -> anyhow::Result<Vec<u64>> {
     let bytes = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
     if !bytes.starts_with(MAGIC) {
-        bail!("{} is no sealed file", path.display());
+        bail!("{} is not an encrypted file", path.display());
     }
     let mut ends = Vec::new();
     let mut at = HEADER;

@@ -140,8 +140,8 @@ async fn a_sealed_member_tells_only_operators_and_consoles_about_its_key() -> an
     cluster.connect_with(Some("ca"), None);
     for cli in [cluster.cli(), cluster.cli().env("COFFER_USER", "ada").env("COFFER_PASSWORD", "guess")] {
         for command in [&["status"][..], &["--timeout", "3s", "run-command", "admin", r#"{"hello": 1}"#]] {
-            let reported = format!("{:?}", cli.run(command).await?);
-            ensure!(reported.contains("sealed") && !reported.contains("arn:"), "{reported}");
+            let printed = format!("{:?}", cli.run(command).await?);
+            ensure!(printed.contains("sealed") && !printed.contains("arn:"), "{printed}");
         }
     }
     cluster.member_mut(1).expect_refusal();

@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// A battlefield of real members, with helpers for the tests.
+/// A cluster under test, of real members, with helpers for the tests.
 struct Field {
     field: ClusterUnderTest,
     rng: ChaCha8Rng,

@@ -87,7 +87,7 @@ fn weight(clients: &Clients) -> u64 {
     match clients.workload().name() {
         // A round has a dozen calls.
         "txn-predicates" => 5,
-        // Its calls are cut short, and are repeated the more often the busier the machine is.
+        // Its calls are cut short, and are retried the more often the busier the machine is.
         "retries" => 2,
         _ => 1,
     }

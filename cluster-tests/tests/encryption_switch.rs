@@ -90,7 +90,7 @@ async fn encryption_goes_off_and_on_under_a_load_and_nothing_is_lost() -> anyhow
         }
         let files = shown(&cluster)?;
         if encrypted {
-            ensure!(files == [0, 0, 0], "sealed, and so many files of each member show a marker: {files:?}");
+            ensure!(files == [0, 0, 0], "encryption is on, but so many files of each member show a marker: {files:?}");
         } else {
             ensure!(files.iter().all(|files| *files > 0), "in the clear, and no marker is found: {files:?}");
         }

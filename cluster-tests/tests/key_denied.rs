@@ -237,8 +237,8 @@ async fn a_member_that_is_cut_off_hears_of_the_denial_from_its_peers() -> anyhow
     }
     let ended = restart_revoked(&mut cluster, &ids, since, SOON).await?;
     eprintln!("the members ended after {ended:.1?}");
-    let reported = std::fs::read_to_string(&cluster.member(3).logs()[0])?;
-    ensure!(reported.contains("CK0033"), "member 3 does not say that it was told:\n{reported}");
+    let log_text = std::fs::read_to_string(&cluster.member(3).logs()[0])?;
+    ensure!(log_text.contains("CK0033"), "member 3 has not logged a peer's report of the denial:\n{log_text}");
 
     // It can't reach the home Region yet, but its peers' information overrides the Region that it reaches.
     for id in &ids {

@@ -200,7 +200,7 @@ async fn sealed_members_serve_when_a_region_answers_or_is_named() -> anyhow::Res
     cluster.coffer(&["kms", "set-region", SPARE_REGION, "--all"]).await?.succeeded()?;
     cluster.wait_serving(SOON).await?;
     cluster
-        .wait_keys("the override to be told", SOON, |key| {
+        .wait_keys("the override to be reported", SOON, |key| {
             key.override_region == SPARE_REGION
                 && key.region == SPARE_REGION
                 && key.home_region == HOME_REGION

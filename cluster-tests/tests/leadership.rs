@@ -269,7 +269,7 @@ async fn a_lease_serves_reads_without_the_followers_and_ends_before_another_memb
     .await?;
     assert_eq!(count, 1);
 
-    // When it wakes, nobody tells it of the election: only its clock does.
+    // When it wakes, nobody notifies it of the election: it has only its clock to go by.
     let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
     cluster.member_mut(leader).freeze()?;
     let successor = wait_for("another leader", SOON, async || {

@@ -52,9 +52,9 @@ async fn two_of_three_members_serve_and_one_does_not() -> anyhow::Result<()> {
         cluster.member(1).status().await.map(drop).map_err(|error| format!("{error:#}"))
     })
     .await?;
-    let short_timeout =
+    let short_timeout_client =
         cluster.client_with(ClientOptions { deadline: Duration::from_secs(3), ..Default::default() })?;
-    let collection = short_timeout.database("db").collection("c");
+    let collection = short_timeout_client.database("db").collection("c");
     let write = collection.insert_one(doc! { "_id": 300 }).await.unwrap_err();
     assert!(matches!(write.kind(), ErrorKind::Unreachable | ErrorKind::OutcomeUnknown), "{write}");
     let read = collection.count(&doc! {}, CountOptions::default()).await.unwrap_err();

@@ -38,7 +38,7 @@ async fn a_disabled_cmk_stops_all_members_and_an_enabled_one_brings_them_back() 
         let status = member.wait_state(MemberState::Sealed, SOON).await?;
         assert!(!status.state_reason.is_empty());
         assert_eq!(member.health().await?, ServingStatus::NotServing);
-        assert!(member.keys().await.is_err(), "a sealed member told its keys");
+        assert!(member.keys().await.is_err(), "a sealed member reported its keys");
         let alone = member
             .client_with(short_timeout.clone())?
             .database(&options.database)
@@ -47,10 +47,10 @@ async fn a_disabled_cmk_stops_all_members_and_an_enabled_one_brings_them_back() 
         assert!(alone.count(&doc! {}, local).await.is_err(), "a sealed member answered a read");
     }
     // It ends when all have answered, however slow they are.
-    let short_timeout = ClientOptions { give_up_after: Some(Duration::ZERO), ..ClientOptions::default() };
-    let short_timeout = cluster.client_with(short_timeout)?;
+    let fail_fast = ClientOptions { give_up_after: Some(Duration::ZERO), ..ClientOptions::default() };
+    let fail_fast_client = cluster.client_with(fail_fast)?;
     let refused =
-        short_timeout.database("db").collection("c").insert_one(doc! { "_id": 1 }).await.unwrap_err();
+        fail_fast_client.database("db").collection("c").insert_one(doc! { "_id": 1 }).await.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Sealed, "{refused}");
     cluster.coffer(&["--timeout", "2s", "count", "load.documents"]).await?.ended_with(3)?;
 

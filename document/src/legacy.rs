@@ -2,7 +2,7 @@
 //!
 //! Their logs and backups contain commands, which each member evaluates with the result that it had then. So a command's feature
 //! version selects its [`Rules`], which [`crate::Variables`] pass on. Reads, and all writes that a leader evaluates, use the newest:
-//! mending an answer adds a switch here for the logged commands, and needs no version.
+//! fixing an answer adds a switch here for the logged commands, and needs no version.
 //!
 //! Invariant: the content of indexes doesn't depend on rules. Keys, and the filters of partial indexes, are written once and read forever.
 

@@ -1,4 +1,4 @@
-//! A key that seals files.
+//! A key that encrypts files.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +21,7 @@ impl DataKey {
         Self { owner, version, secret }
     }
 
-    /// What the key seals.
+    /// What the key encrypts.
     pub fn owner(&self) -> KeyOwner {
         self.owner
     }

@@ -1,7 +1,7 @@
 //! How a member shows its peers that it can use the customer key.
 //!
-//! It signs with its [`PeerKey`], which is derived from its master key and therefore as sealed as its data. Peers learn
-//! the public half once, by a [`Challenge`] that only a caller of KMS's Decrypt can answer.
+//! It signs with its [`PeerKey`], which is derived from its master key and therefore as well protected as its data.
+//! Peers learn the public half once, by a [`Challenge`] that only a caller of KMS's Decrypt can answer.
 
 use std::{fmt, io};
 

@@ -1,9 +1,9 @@
 //! A tenant's key, which is the same on all members and is never in a keystore.
 //!
-//! The tenant's customer key wraps the newest version, and that one the older ones. So a former customer key opens
+//! The tenant's customer key wraps the newest version, and that one the older ones. So a former customer key decrypts
 //! nothing that was written after its time.
 //!
-//! Sealed bytes are `salt (32) | AES-256-GCM ciphertext | tag (16)`. The cipher's key is HKDF-SHA256 of one version,
+//! Encrypted bytes are `salt (32) | AES-256-GCM ciphertext | tag (16)`. The cipher's key is HKDF-SHA256 of one version,
 //! with the salt, a purpose and the ids. It is used once, so the nonce is zero.
 
 use std::io;
@@ -69,7 +69,7 @@ pub struct TenantMark {
 pub struct Conversion {
     /// The entry that has converted it. The log has its earlier writes under the member's keys alone.
     pub log_index: u64,
-    /// Whether one of its keys may still open a file alone.
+    /// Whether one of its keys may still decrypt a file alone.
     pub has_earlier_files: bool,
 }
 
@@ -122,7 +122,7 @@ impl TenantKey {
             older: self.seal_older()?,
             key_material_id: encrypted.key_material_id,
         };
-        // The older versions open only under the very same key.
+        // The older versions can be decrypted only with the very same key.
         Self::unwrap(self.tenant, kms, cmk, &wrapped).await?;
         Ok(wrapped)
     }
@@ -205,7 +205,7 @@ impl TenantKey {
         Ok(Self { tenant, versions })
     }
 
-    /// Seals the `length` bytes that `write` appends, as a part of the log for `database`.
+    /// Encrypts the `length` bytes that `write` appends, as a part of the log for `database`.
     ///
     /// # Errors
     /// The system has no random data, or the key lacks `version`.
@@ -221,9 +221,9 @@ impl TenantKey {
         seal(secret, (SECTION, self.tenant, database.0), length, write)
     }
 
-    /// What [`TenantKey::seal_section`] has sealed; `None` if it was changed or moved, or the key lacks `version`.
-    pub fn open_section(&self, version: u32, database: DatabaseId, sealed: &[u8]) -> Option<Vec<u8>> {
-        open(self.secret(version)?, (SECTION, self.tenant, database.0), sealed)
+    /// Decrypts the result of [`TenantKey::seal_section`]; `None` if it was changed or moved, or the key lacks `version`.
+    pub fn open_section(&self, version: u32, database: DatabaseId, encrypted: &[u8]) -> Option<Vec<u8>> {
+        open(self.secret(version)?, (SECTION, self.tenant, database.0), encrypted)
     }
 
     /// Encrypts another key under the newest version.
@@ -236,8 +236,8 @@ impl TenantKey {
 
     /// What [`TenantKey::seal_secret`] has encrypted when `version` was the newest; `None` if it was changed, or the key lacks
     /// `version`.
-    pub fn open_secret(&self, version: u32, sealed: &[u8]) -> Option<SecretKey> {
-        adopt(&mut Zeroizing::new(open(self.secret(version)?, (SECRET, self.tenant, 0), sealed)?)).ok()
+    pub fn open_secret(&self, version: u32, encrypted: &[u8]) -> Option<SecretKey> {
+        adopt(&mut Zeroizing::new(open(self.secret(version)?, (SECRET, self.tenant, 0), encrypted)?)).ok()
     }
 
     /// The key of a database's files, from both halves; `None` if this one lacks `version`, or there is no memory.
@@ -292,8 +292,8 @@ fn seal(
     Ok(bytes)
 }
 
-fn open(secret: &SecretKey, purpose: Use, sealed: &[u8]) -> Option<Vec<u8>> {
-    let (salt, body) = sealed.split_at_checked(SALT_LEN)?;
+fn open(secret: &SecretKey, purpose: Use, encrypted: &[u8]) -> Option<Vec<u8>> {
+    let (salt, body) = encrypted.split_at_checked(SALT_LEN)?;
     let mut bytes = body.to_vec();
     let length = on_scrubbed_stack(|| {
         let (key, nonce) = cipher(secret, salt, purpose);
@@ -326,16 +326,16 @@ mod tests {
 
     const DATABASE: DatabaseId = DatabaseId(7);
 
-    fn sealed(key: &TenantKey, version: u32) -> Vec<u8> {
+    fn encrypted(key: &TenantKey, version: u32) -> Vec<u8> {
         key.seal_section(version, DATABASE, 6, |bytes| bytes.extend(b"marker")).unwrap()
     }
 
     #[test]
     fn a_section_opens_only_unchanged_and_in_its_place() {
         let key = TenantKey::generate(TenantId(1)).unwrap().rotated().unwrap();
-        let bytes = sealed(&key, 1);
+        let bytes = encrypted(&key, 1);
         assert_eq!(key.open_section(1, DATABASE, &bytes).unwrap(), b"marker");
-        assert_ne!(bytes, sealed(&key, 1));
+        assert_ne!(bytes, encrypted(&key, 1));
         for version in [0, 2, 3] {
             assert_eq!(key.open_section(version, DATABASE, &bytes), None);
         }
@@ -381,7 +381,7 @@ mod tests {
         let cmk = &service.arn;
         let first = TenantKey::generate(tenant).unwrap();
         let old_wrap = first.wrap(kms, cmk).await.unwrap();
-        let old_section = sealed(&first, 1);
+        let old_section = encrypted(&first, 1);
         let second = first.rotated().unwrap();
         let new_wrap = second.wrap(kms, cmk).await.unwrap();
 
@@ -389,7 +389,7 @@ mod tests {
         assert_eq!(new.version(), 2);
         assert!(new.open_section(1, DATABASE, &old_section).is_some());
         let old = TenantKey::unwrap(tenant, kms, cmk, &old_wrap).await.unwrap();
-        assert!((1..=2).all(|version| old.open_section(version, DATABASE, &sealed(&second, 2)).is_none()));
+        assert!((1..=2).all(|version| old.open_section(version, DATABASE, &encrypted(&second, 2)).is_none()));
         assert!(TenantKey::unwrap(TenantId(2), kms, cmk, &new_wrap).await.is_err());
     }
 }

@@ -35,7 +35,7 @@ fn files(form: Form) -> Files {
     Files::new(Arc::new(RealDisk), Keys::of(form))
 }
 
-/// The cipher under sealed files, with nothing around it.
+/// The cipher under encrypted files, with nothing around it.
 fn floor(c: &mut Criterion) {
     let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &[7; 32]).expect("32 bytes"));
     let nonce = || Nonce::assume_unique_for_key([3; 12]);

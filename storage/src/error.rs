@@ -39,7 +39,7 @@ pub enum StorageError {
     #[error("the store is closing")]
     Closed,
     /// RocksDB failed, or the encrypted files below it.
-    #[error("{instance}: {}", reported(source.as_ref()))]
+    #[error("{instance}: {}", public_message(source.as_ref()))]
     Engine {
         /// Directory of the instance, relative to the data directory.
         instance: String,
@@ -143,7 +143,7 @@ impl StorageError {
 
 /// RocksDB's message without possible keys. After a failed write to a file, all later users get only a generic error,
 /// so it refers to the cause.
-fn reported(message: &str) -> String {
+fn public_message(message: &str) -> String {
     let message = redact(message);
     if message.contains("Seen error. Skip writing buffer") {
         return format!(
@@ -170,8 +170,8 @@ mod tests {
 
     #[test]
     fn a_file_that_failed_before_is_told_with_where_the_cause_is() {
-        let text = reported("IO error: Seen error. Skip writing buffer.");
+        let text = public_message("IO error: Seen error. Skip writing buffer.");
         assert!(text.starts_with("IO error: Seen error. Skip writing buffer (an earlier write"), "{text}");
-        assert_eq!(reported("Corruption: bad block"), "Corruption: bad block");
+        assert_eq!(public_message("Corruption: bad block"), "Corruption: bad block");
     }
 }

@@ -1,7 +1,7 @@
 //! Storage of a member: its encrypted log and databases.
 //!
 //! ```text
-//! raft ──────► log (sealed segments)               durable before it is acknowledged
+//! raft ──────► log (encrypted segments)            durable before it is acknowledged
 //!   │ committed and on this member's stable storage
 //!   ▼
 //! engine ────► one RocksDB per database, no WAL    replayed from the log after a crash

@@ -65,7 +65,7 @@ pub fn database_closes() -> watch::Receiver<()> {
     CLOSES.subscribe()
 }
 
-/// Tells the receivers of [`database_closes`] when it is dropped.
+/// Notifies the receivers of [`database_closes`] when it is dropped.
 pub struct CloseNotice;
 
 impl Drop for CloseNotice {

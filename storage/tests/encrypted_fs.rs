@@ -1,4 +1,4 @@
-//! RocksDB on the sealed file system: everything that an instance does, and that nothing of it can
+//! RocksDB on the encrypted file system: everything that an instance does, and that nothing of it can
 //! be read on disk.
 #![allow(missing_docs)]
 

@@ -161,7 +161,7 @@ fn ssts_of_one_size_swapped() {
     assert!(same_size > 0, "no two SSTs had one size");
 }
 
-/// One instance's file in another's place: another key, so nothing opens.
+/// One instance's file in another's place: another key, so nothing can be decrypted.
 #[test]
 fn a_file_of_another_instance() {
     let ours = build();

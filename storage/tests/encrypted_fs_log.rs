@@ -31,7 +31,7 @@ fn warnings_are_told_and_content_is_not() {
     assert!(db.flush().is_err());
     drop(db);
     let heard = capture.heard();
-    assert!(!heard.is_empty(), "the failed flush was not told");
+    assert!(!heard.is_empty(), "the failed flush was not reported");
     for (level, text) in heard {
         assert!(level <= Level::WARN, "{level} {text}");
         assert!(!text.contains("plaintext"), "{text}");

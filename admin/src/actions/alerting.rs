@@ -1,4 +1,4 @@
-//! Acknowledging alerts, and choosing who is told of them.
+//! Acknowledging alerts, and choosing who is notified of them.
 
 use futures::future::join_all;
 

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Access to data is announced to all owners before it is given.
 //! - Members refuse the console every role that reaches keys or members, and every user who has one.
-//! - A new user that one cluster refuses is removed from the others. Any other change is completed by repeating it.
+//! - A new user that one cluster refuses is removed from the others. Any other change is completed by retrying it.
 
 use std::collections::BTreeMap;
 

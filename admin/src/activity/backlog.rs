@@ -1,4 +1,4 @@
-//! What each SIEM has not confirmed yet: a table of the journal, from sequence numbers to sealed events.
+//! What each SIEM has not confirmed yet: a table of the journal, from sequence numbers to encrypted events.
 //!
 //! Invariants:
 //! - An event enters the journal and all backlogs in one transaction.

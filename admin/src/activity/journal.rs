@@ -1,11 +1,11 @@
 //! The file `activity.redb` in `state_dir`. Only ids, times and topics are readable without the key. All calls block.
 //!
 //! ```text
-//! events   position               sealed (organization, event)
+//! events   position               encrypted (organization, event)
 //! index    list, position         a list is an organization or a project, and a topic or 0
 //! sizes    list                   its number of events
 //! unsent   position               what the records don't have yet
-//! marks    name                   sealed: how far something was read, or the last holdings
+//! marks    name                   encrypted: how far something was read, or the last holdings
 //! ```
 //!
 //! Each SIEM has one more table, its [`Backlog`].
@@ -139,7 +139,7 @@ impl Journal {
                 break;
             }
             let (organization, event) = read_event(&events, &self.key, position)?;
-            // Only the sealed part is trusted to say who may see it.
+            // Only the encrypted part is trusted to say who may see it.
             if owners(organization, &event).contains(&owner) && filter.has_words(&event) {
                 found.events.push(event);
             }
@@ -213,7 +213,7 @@ fn read_mark<T: serde::de::DeserializeOwned>(
     key: &RecordsKey,
     name: &str,
 ) -> Result<Option<T>> {
-    Ok(marks.get(name.as_bytes())?.map(|sealed| key.open(name, sealed.value())).transpose()?)
+    Ok(marks.get(name.as_bytes())?.map(|encrypted| key.open(name, encrypted.value())).transpose()?)
 }
 
 struct Writer<'a> {
@@ -436,7 +436,7 @@ mod tests {
         };
         let flood = |count| Vec::from_iter((0..count).map(|_| event(Some(SHOP), Topic::Refusals, "flood")));
         let first = flood(110);
-        // A repeated write queues nothing again.
+        // A retried write queues nothing again.
         for entries in [&first[..], &first[50..]] {
             journal.write(entries).unwrap();
             journal.close();

@@ -53,7 +53,7 @@ mod tests {
         let has = |state: &str| Holdings::from([("K".to_owned(), vec![state.to_owned()])]);
         let looks =
             [Holdings::new(), has(ENABLED), has("Disabled"), has("Disabled"), has(ENABLED), Holdings::new()];
-        let reported: Vec<_> = looks.windows(2).flat_map(|pair| news(&pair[0], &pair[1])).collect();
-        assert_eq!(reported, ["Saw that the key K is Disabled", "Saw that the key K is Enabled"]);
+        let texts: Vec<_> = looks.windows(2).flat_map(|pair| news(&pair[0], &pair[1])).collect();
+        assert_eq!(texts, ["Saw that the key K is Disabled", "Saw that the key K is Enabled"]);
     }
 }

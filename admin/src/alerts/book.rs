@@ -98,9 +98,9 @@ impl Alert {
     }
 
     /// Returns whether it has come back: a member that stays down keeps an alert open, which must not hide a new incident.
-    fn continue_as(&mut self, new: Condition, unheard: &BTreeSet<u64>, now: Moment, patience: i64) -> bool {
+    fn continue_as(&mut self, new: Condition, unheard: &BTreeSet<u64>, now: Moment, delay_secs: i64) -> bool {
         let old = std::mem::replace(&mut self.condition, new).witnesses;
-        let had_recovered = |id| self.recovered.get(id).is_some_and(|since| since.plus(patience) <= now);
+        let had_recovered = |id| self.recovered.get(id).is_some_and(|since| since.plus(delay_secs) <= now);
         let is_back = old.is_subset(unheard) && self.condition.witnesses.difference(&old).any(had_recovered);
         self.recovered.extend(old.difference(&self.condition.witnesses).map(|id| (*id, now)));
         if is_back {
@@ -110,7 +110,7 @@ impl Alert {
         is_back
     }
 
-    /// Who is told of its current state.
+    /// The recipients to notify of the alert's current state.
     pub fn recipients(&self, organization: &Organization, project: &Project) -> BTreeSet<Recipient> {
         let kind = self.condition.alert_type();
         // It only expires.
@@ -154,12 +154,13 @@ impl Book {
         self.inventories.get(&cluster).filter(|known| known.is_known())
     }
 
-    /// Takes one look at the whole project. `patience` is in seconds.
+    /// Updates the alerts from one check of the whole project. A condition must last for its multiple of `delay_secs`
+    /// to become an alert.
     pub fn update(
         &mut self,
         mut seen: Vec<Observation>,
         now: Moment,
-        patience: i64,
+        delay_secs: i64,
         recipients: impl Fn(&Alert) -> BTreeSet<Recipient>,
     ) {
         self.remember_inventories(&seen);
@@ -168,7 +169,7 @@ impl Book {
         let mut has_lasted = |cluster: Option<Id>, condition: &Condition, times: u32| {
             let key = (cluster, condition.kind.clone(), condition.subject.clone());
             let since = before.get(&key).copied().unwrap_or(now).min(now);
-            let is_due = since.plus(patience.saturating_mul(times.into())) <= now;
+            let is_due = since.plus(delay_secs.saturating_mul(times.into())) <= now;
             self.since.extend((!is_due).then_some((key, since)));
             is_due
         };
@@ -190,7 +191,7 @@ impl Book {
                     current.unwrap_or_else(|| Condition { witnesses: BTreeSet::new(), ..old.clone() });
                 new.witnesses.extend(unheard);
                 self.is_changed |= new.witnesses != old.witnesses;
-                if alert.continue_as(new, &seen.unheard, now, patience) {
+                if alert.continue_as(new, &seen.unheard, now, delay_secs) {
                     news.push(alert.clone());
                 }
             } else if has_lasted(alert.cluster_id(), old, 1) {
@@ -316,7 +317,7 @@ mod tests {
             }
         }
 
-        /// The new mails after a look at `second`, with a patience of 30 s.
+        /// The new mails after a check at `second`, with a delay of 30 s.
         fn look(&mut self, second: i64, members: impl Into<Vec<MemberView>>) -> String {
             let project = self.organization.projects.values().next().unwrap();
             let seen = Observation::of_cluster(project, &self.cluster, &view(members), Moment(second));

@@ -34,7 +34,7 @@ pub struct Condition {
     pub critical: bool,
     pub help_code: String,
     pub text: String,
-    /// Addresses to tell besides the usual ones.
+    /// Addresses to notify besides the usual ones.
     pub also_notify: Vec<String>,
     /// How many times `notices.patience` it must last to become an alert.
     pub patience: u32,

@@ -1,4 +1,5 @@
-//! The keys and replicas that can open anything of a cluster: as it is remembered, and as the API and webhooks show it.
+//! The keys and replicas that can decrypt anything of a cluster: as it is remembered, and as the API and webhooks show
+//! it.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use coffer_client::inventory::{self, InventoryKey, KeyInventory, KeyReplica, KeyUse};
@@ -80,11 +81,11 @@ impl Inventory {
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InventoryView {
-    /// How many keys and replicas can still open data, as a sentence.
+    /// How many keys and replicas can still decrypt data, as a sentence.
     summary: String,
-    /// `GOOD` if no key and no replica opens anything, and nothing is readable without one.
+    /// `GOOD` if no key and no replica decrypts anything, and nothing is readable without one.
     closed: CheckView,
-    /// When members last read what the keys open.
+    /// When members last read what the keys decrypt.
     updated: Option<Moment>,
     /// The current key comes first.
     keys: Vec<KeyView>,
@@ -100,7 +101,7 @@ struct KeyView {
     /// Whether members use it while the current key is unreachable.
     standby: bool,
     opens: Vec<UseView>,
-    /// With the primary. Each alone opens all that the key opens.
+    /// With the primary. Each alone decrypts all that the key decrypts.
     replicas: Vec<ReplicaView>,
     /// When KMS last listed them. If it never did, a multi-Region key may have more.
     replicas_listed: Option<Moment>,

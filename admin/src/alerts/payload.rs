@@ -32,7 +32,7 @@ pub struct AlertView {
     help_code: String,
     /// What to do first.
     advice: String,
-    /// While a revocation lasts: every key and replica that can open anything of the cluster.
+    /// While a revocation lasts: every key and replica that can decrypt anything of the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_inventory: Option<InventoryView>,
 }

@@ -1,4 +1,4 @@
-//! Keeps the activity on the local disk and in the records alike. Every step can be repeated.
+//! Keeps the activity on the local disk and in the records alike. Every step can be retried.
 
 use std::collections::HashMap;
 

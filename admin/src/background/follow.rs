@@ -1,4 +1,4 @@
-//! Brings a project's settings to one of its clusters. Every step can be repeated, and is recorded after it is done.
+//! Brings a project's settings to one of its clusters. Every step can be retried, and is recorded after it is done.
 
 use coffer_client::ErrorKind;
 use coffer_client::keys::{

@@ -124,9 +124,9 @@ fn raise_alerts(app: &App, organization: &Organization, project: &Project) {
         all.retain(|to| app.mailer.is_some() || !matches!(to, Recipient::Email(_)));
         all
     };
-    let patience = app.config.notices.patience.0.as_secs().try_into().unwrap_or(i64::MAX);
+    let delay_secs = app.config.notices.patience.0.as_secs().try_into().unwrap_or(i64::MAX);
     let (keys, states) = app.books.with(project.id, |book| {
-        book.update(seen, now, patience, recipients);
+        book.update(seen, now, delay_secs, recipients);
         let holdings = project
             .clusters
             .values()

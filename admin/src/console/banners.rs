@@ -13,7 +13,7 @@ pub enum Banner {
     ReadOnly(Problem),
     /// A project, and its new home Region that is not in the records yet.
     PendingRegion(String, String),
-    /// The keys that don't open the backups that need them.
+    /// The keys that don't decrypt the backups that need them.
     UnusableKeys(Vec<String>),
     /// Who still needs a replaced key.
     OldKeys(Vec<String>),
@@ -57,7 +57,7 @@ impl Visit {
             .filter(|project| self.scope.project_id.is_none_or(|id| id == project.id))
     }
 
-    /// The keys that don't open the backups that need them.
+    /// The keys that don't decrypt the backups that need them.
     fn unusable_keys(&self, projects: &[&Project]) -> Vec<String> {
         let mut lines = Vec::new();
         for project in projects {

@@ -1,5 +1,5 @@
-//! The way to the provider of OpenID Connect, and back. The browser carries the attempt in a sealed cookie, so strangers
-//! cost no memory.
+//! The way to the provider of OpenID Connect, and back. The browser carries the attempt in an encrypted cookie, so
+//! strangers cost no memory.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 
@@ -25,9 +25,9 @@ pub async fn leave(console: &Console, request: &Request) -> Result<Response> {
     let next = Some(request.query().get("next").to_owned())
         .filter(|next| next.len() <= MAX_PATH_BYTES)
         .unwrap_or_default();
-    let sealed = BASE64_URL_SAFE_NO_PAD.encode(console.app.key.seal(COOKIE, &(attempt, next, Moment::now())));
+    let encrypted = BASE64_URL_SAFE_NO_PAD.encode(console.app.key.seal(COOKIE, &(attempt, next, Moment::now())));
     Ok(Response::redirect(url.as_str())
-        .with("set-cookie", format!("{COOKIE}={sealed}; Max-Age={SECONDS}; {ATTRIBUTES}")))
+        .with("set-cookie", format!("{COOKIE}={encrypted}; Max-Age={SECONDS}; {ATTRIBUTES}")))
 }
 
 pub async fn come_back(console: &Console, request: &Request) -> Result<Response> {
@@ -53,9 +53,9 @@ pub async fn come_back(console: &Console, request: &Request) -> Result<Response>
 }
 
 async fn identify(console: &Console, request: &Request, provider: &Provider) -> Result<(Person, String)> {
-    let sealed = request.cookie(COOKIE).and_then(|text| BASE64_URL_SAFE_NO_PAD.decode(text).ok());
+    let encrypted = request.cookie(COOKIE).and_then(|text| BASE64_URL_SAFE_NO_PAD.decode(text).ok());
     let begun: Option<(Attempt, String, Moment)> =
-        sealed.and_then(|sealed| console.app.key.open(COOKIE, &sealed).ok());
+        encrypted.and_then(|encrypted| console.app.key.open(COOKIE, &encrypted).ok());
     let (attempt, next, _) = begun.filter(|(.., at)| at.plus(SECONDS) > Moment::now()).ok_or_else(|| {
         Problem::unauthorized("This sign-in was not begun in this browser, or took too long. Try again.")
     })?;
@@ -64,7 +64,7 @@ async fn identify(console: &Console, request: &Request, provider: &Provider) -> 
     Ok((provider.finish(attempt, query.get("state"), query.get("code")).await?, next))
 }
 
-/// Nobody knows whose organization it was meant for, so all are told.
+/// Nobody knows whose organization it was meant for, so all organizations are notified.
 fn turn_away(console: &Console, request: &Request, problem: &Problem) -> Result<Response> {
     tracing::warn!(address = %request.address, %problem, problem.cause, "a sign-in by OpenID Connect failed");
     let author = Author { name: "Somebody".to_owned(), address: Some(request.address) };

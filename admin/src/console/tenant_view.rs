@@ -14,7 +14,7 @@ use crate::actions::tenants::member_check;
 use crate::model::Moment;
 use crate::web::Fields;
 
-/// Its state on each member, and the keys that open its data.
+/// Its state on each member, and the keys that decrypt its data.
 #[derive(Template)]
 #[template(path = "widgets/tenant.html")]
 pub struct TenantView<'a> {
@@ -86,7 +86,7 @@ impl TenantView<'_> {
         remaining_keys(self.details)
     }
 
-    /// Where former keys are still left, as sentences. Only the operator is told what the backups wait for.
+    /// Where former keys are still left, as sentences. Only the operator is shown what the backups wait for.
     fn cleanup(&self) -> Vec<String> {
         let Some(cleanup) = self.details.cleanup.as_ref().filter(|_| cleanup_end_ms(self.details).is_none())
         else {

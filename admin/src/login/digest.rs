@@ -32,7 +32,7 @@ pub struct Proof(HashMap<String, String>);
 #[derive(Debug, PartialEq, Eq)]
 pub enum Refusal {
     Wrong,
-    /// The key is right. The client repeats the request with a new nonce.
+    /// The key is right. The client retries the request with a new nonce.
     Stale,
 }
 

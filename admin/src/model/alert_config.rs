@@ -1,4 +1,4 @@
-//! Who is told of which alerts.
+//! Who is notified of which alerts.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -110,7 +110,7 @@ pub struct Window {
 pub struct Announcement {
     pub id: Id,
     pub text: String,
-    /// They are told even if they are no owners any more.
+    /// These people are notified even though they may no longer be owners.
     pub former_owners: Vec<String>,
     pub until: Moment,
     #[serde(default)]

@@ -60,7 +60,7 @@ pub enum Right {
     BackUp,
     /// Rename or delete a project, grant its roles, and verify its audit logs.
     ManageProject,
-    /// Change the key, who is told about it, or the backups under it.
+    /// Change the key, who is notified about it, or the backups under it.
     OwnKey,
     /// See and change database users.
     ManageUsers,

@@ -85,9 +85,9 @@ impl Database {
     /// Replaces the revision `stored`; 0: there is none.
     pub async fn replace(&self, organization: &Organization, stored: i64) -> Result<()> {
         let Organization { id, revision, .. } = *organization;
-        let sealed = self.key.seal(&format!("organization {id}"), organization);
-        within(sealed.len(), MAX_RECORD_BYTES, "bytes of projects and accounts in an organization")?;
-        let record = doc! { "_id": id.to_string(), "revision": revision, "sealed": binary(sealed) };
+        let encrypted = self.key.seal(&format!("organization {id}"), organization);
+        within(encrypted.len(), MAX_RECORD_BYTES, "bytes of projects and accounts in an organization")?;
+        let record = doc! { "_id": id.to_string(), "revision": revision, "sealed": binary(encrypted) };
         if stored == 0 {
             self.create_indexes().await?;
             return self.organizations.insert_one(record).await.map(drop).map_err(unavailable);
@@ -97,7 +97,7 @@ impl Database {
         if result.map_err(unavailable)?.matched == 0 { Err(Problem::changed_meanwhile()) } else { Ok(()) }
     }
 
-    /// Can be repeated.
+    /// Can be retried.
     pub async fn log(&self, organization: Id, event: &Event) -> Result<()> {
         let record = doc! {
             "organization": organization.to_string(),
@@ -140,12 +140,12 @@ impl Database {
         };
         let mut events: Vec<Event> =
             find(&self.events, &filter, options).await?.iter().map(open).collect::<Result<_>>()?;
-        // Only the sealed part is trusted to say who may see it.
+        // Only the encrypted part is trusted to say who may see it.
         events.retain(|event| wanted.project.is_none_or(|project| project == event.project));
         Ok((events, total as usize))
     }
 
-    /// Stores events that are no changes, with their organizations. Can be repeated.
+    /// Stores events that are no changes, with their organizations. Can be retried.
     pub async fn store_activity(&self, events: &[(Id, Event)]) -> Result<()> {
         let upsert = |stored @ (_, event): &(Id, Event)| {
             let id = format!("{} {}", event.created, event.id);
@@ -193,8 +193,8 @@ impl Database {
     }
 
     fn open<T: serde::de::DeserializeOwned>(&self, place: &str, record: &Document) -> Result<T> {
-        let sealed = record.get_binary_generic("sealed").map(Vec::as_slice).unwrap_or_default();
-        self.key.open(place, sealed).map_err(|error| Problem::unavailable(format!("The record of {error}.")))
+        let encrypted = record.get_binary_generic("sealed").map(Vec::as_slice).unwrap_or_default();
+        self.key.open(place, encrypted).map_err(|error| Problem::unavailable(format!("The record of {error}.")))
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - A change starts from the stored record, never from the local copy, and replaces exactly that revision.
 //! - A change and its events are stored together.
-//! - A record never goes back behind the local copy: that would restore revoked rights.
+//! - A record is never rolled back behind the local copy: that would restore revoked rights.
 
 mod database;
 mod pending;

@@ -4,7 +4,7 @@
 //! of every key, which no role of a replica set may.
 //!
 //! ```text
-//! sealed = format 1 | nonce 12 | AES-256-GCM(JSON) | tag 16      associated data: the value's place
+//! encrypted = format 1 | nonce 12 | AES-256-GCM(JSON) | tag 16      associated data: the value's place
 //! ```
 
 use std::path::Path;
@@ -50,18 +50,18 @@ impl RecordsKey {
     pub fn seal(&self, place: &str, value: &impl Serialize) -> Vec<u8> {
         let mut data = serde_json::to_vec(value).expect("keys of maps are text or numbers");
         let nonce: [u8; NONCE_LEN] = rand::random();
-        let sealed = self.cipher.seal_in_place_append_tag(
+        let encrypted = self.cipher.seal_in_place_append_tag(
             Nonce::assume_unique_for_key(nonce),
             Aad::from(place),
             &mut data,
         );
-        sealed.expect("records are far below GCM's limit");
+        encrypted.expect("records are far below GCM's limit");
         [&[FORMAT][..], &nonce, &data].concat()
     }
 
-    pub fn open<T: DeserializeOwned>(&self, place: &str, sealed: &[u8]) -> Result<T, String> {
+    pub fn open<T: DeserializeOwned>(&self, place: &str, encrypted: &[u8]) -> Result<T, String> {
         let damaged = || format!("{place} is damaged, or was written with another records.key_file");
-        let Some((&FORMAT, rest)) = sealed.split_first() else {
+        let Some((&FORMAT, rest)) = encrypted.split_first() else {
             return Err(format!("{place} is damaged, or was written by a newer coffer-admin"));
         };
         let (nonce, data) = rest.split_first_chunk().ok_or_else(damaged)?;
@@ -79,16 +79,16 @@ mod tests {
     #[test]
     fn a_value_opens_only_whole_in_its_place_and_with_its_key() {
         let key = RecordsKey::new(&[1; 32]);
-        let sealed = key.seal("here", &"value");
-        assert_eq!(key.open::<String>("here", &sealed).unwrap(), "value");
-        assert!(key.open::<String>("there", &sealed).is_err());
-        assert!(RecordsKey::new(&[2; 32]).open::<String>("here", &sealed).is_err());
-        for at in 0..sealed.len() {
-            let mut flipped = sealed.clone();
+        let encrypted = key.seal("here", &"value");
+        assert_eq!(key.open::<String>("here", &encrypted).unwrap(), "value");
+        assert!(key.open::<String>("there", &encrypted).is_err());
+        assert!(RecordsKey::new(&[2; 32]).open::<String>("here", &encrypted).is_err());
+        for at in 0..encrypted.len() {
+            let mut flipped = encrypted.clone();
             flipped[at] ^= 1;
             assert!(
                 key.open::<String>("here", &flipped).is_err()
-                    && key.open::<String>("here", &sealed[..at]).is_err()
+                    && key.open::<String>("here", &encrypted[..at]).is_err()
             );
         }
     }

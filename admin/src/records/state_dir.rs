@@ -48,13 +48,13 @@ impl StateDir {
     }
 
     /// Encodes `value` at once. The future writes it, and returns whether that worked: a full disk must not keep anybody
-    /// from being told of a revocation. Callers take turns for one file.
+    /// from being notified of a revocation. Callers take turns for one file.
     pub fn save<T: Serialize>(&self, kind: &str, id: Id, value: &T) -> impl Future<Output = bool> + use<T> {
         let directory = self.path.clone();
         let name = format!("{kind}-{id}");
-        let sealed = self.key.seal(&name, value);
+        let encrypted = self.key.seal(&name, value);
         let write = move || {
-            let written = replace(&directory, &name, &sealed);
+            let written = replace(&directory, &name, &encrypted);
             written.inspect_err(|error| tracing::error!(%error, name, "can't write to state_dir")).is_ok()
         };
         async { tokio::task::spawn_blocking(write).await.unwrap_or(false) }

@@ -12,7 +12,7 @@ const FILE: &str = "codes";
 
 #[derive(Default, Serialize, Deserialize)]
 struct Used {
-    /// Tells the factor from an earlier one.
+    /// Distinguishes the second factor from an earlier one.
     factor: Option<Id>,
     step: u64,
     recovery_codes: BTreeSet<String>,

@@ -183,12 +183,12 @@ async fn people_are_invited_and_an_organization_owner_takes_a_project_in_plain_s
 
     assert_eq!(ada.submit(&keys, &defer).await?.status, 403);
     ada.submit(&access, &[("action", "own")]).await?;
-    let reported = format!("{OWNER} made {OWNER} a project owner");
-    mail.until(&reported, |inbox| {
+    let expected_text = format!("{OWNER} made {OWNER} a project owner");
+    mail.until(&expected_text, |inbox| {
         inbox
             .letters
             .iter()
-            .any(|letter| letter.header("To") == "bob@example.com" && letter.body.contains(&reported))
+            .any(|letter| letter.header("To") == "bob@example.com" && letter.body.contains(&expected_text))
     })
     .await?;
     assert_eq!(ada.post(&keys, &defer).await?.status, 403, "without the token");

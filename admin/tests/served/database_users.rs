@@ -17,8 +17,8 @@ async fn an_owner_gives_access_to_data_in_plain_sight_and_never_to_keys() -> Res
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
     let scene = json!({ "group": group.trim_start_matches("/groups/"), "ownerKey": admin.api_key(&group, "GROUP_OWNER").await? });
     admin.run(Program::Python("atlas_users.py"), &cluster, scene).await?;
-    let reported = "create the database user app on orders";
-    mail.until(reported, |inbox| inbox.letters.iter().any(|letter| letter.body.contains(reported))).await?;
+    let expected_text = "create the database user app on orders";
+    mail.until(expected_text, |inbox| inbox.letters.iter().any(|letter| letter.body.contains(expected_text))).await?;
     let activity = admin
         .owner
         .until(&format!("/api/coffer/v1{group}/activity"), |reply| {

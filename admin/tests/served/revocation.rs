@@ -1,4 +1,4 @@
-//! What an owner is told after a revocation.
+//! The notifications that an owner gets after a revocation.
 
 use anyhow::Result;
 use coffer_cluster_tests::kms::ServiceFault;

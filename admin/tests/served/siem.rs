@@ -90,7 +90,7 @@ fn check(lines: &str, words: &str, cluster: &Cluster) -> Result<(), String> {
         let event: Value = serde_json::from_str(line).unwrap();
         let sequence = event["sequence"].as_u64().unwrap();
         assert!(sequence <= events.len() as u64 + 1, "{sequence} follows {}", events.len());
-        assert_eq!(*events.entry(sequence).or_insert_with(|| event.clone()), event, "a repeat is the same");
+        assert_eq!(*events.entry(sequence).or_insert_with(|| event.clone()), event, "an event that is sent again is unchanged");
     }
     if !lines.contains(words) {
         return Err(format!("{words} is not among {} events", events.len()));

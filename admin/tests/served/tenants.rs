@@ -102,9 +102,9 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     assert_eq!(owner.send("DELETE", &format!("{one}?dropDatabases=true"), "").await?.status, 204);
     assert_eq!(owner.get(&one).await?.json()["removed"], true);
 
-    let reported = ["The request to remove the tenant acme on orders failed", "The tenant acme: removed"];
+    let expected_texts = ["The request to remove the tenant acme on orders failed", "The tenant acme: removed"];
     let activity =
-        owner.until(&activity, |reply| reported.iter().all(|words| reply.text.contains(words))).await?;
+        owner.until(&activity, |reply| expected_texts.iter().all(|words| reply.text.contains(words))).await?;
     assert!(!activity.text.contains("merger"), "{}", activity.text);
     admin.stop().await?;
     cluster.finish_expecting(&["tenant_revoked"])

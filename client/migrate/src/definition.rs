@@ -113,7 +113,7 @@ impl Definition {
     }
 
     /// As a target has it until the end, so that it deletes nothing by itself. The source may yet prolong the life of its
-    /// documents or hold more than its cap, and it tells what it deletes.
+    /// documents or hold more than its cap, and it reports what it deletes.
     pub fn without_limits(&self) -> Self {
         let mut held = self.clone();
         held.options.remove(EXPIRY);

@@ -1,7 +1,7 @@
 //! Moves a running replica set to another, over MongoDB's driver: to Coffer, or back. `docs/migrating.md` is the manual.
 //!
 //! An event of the source only says *what* has changed. The document, or the collection, is then read as it is now and
-//! written whole. So every step can be repeated, and after a failure or a kill the work simply begins again at the
+//! written whole. So every step can be retried, and after a failure or a kill the work simply begins again at the
 //! last saved position.
 //!
 //! | file | content |

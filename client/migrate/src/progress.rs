@@ -59,7 +59,7 @@ impl Progress {
         change(&mut self.status.borrow_mut());
     }
 
-    /// Tells the operator, unless it was told before.
+    /// Shows a notice to the operator, unless the same notice was shown before.
     pub fn notice(&self, text: String) {
         let mut noticed = self.noticed.borrow_mut();
         if noticed.len() == MAX_REMEMBERED {

@@ -22,7 +22,7 @@ const OLDEST_WIRE_VERSION: i32 = 17;
 /// Longer than MongoDB's elections take by default.
 const SELECTION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How long a change stream waits for an event before it tells its position.
+/// How long a change stream waits for an event before it reports its position.
 const AWAIT: Duration = Duration::from_millis(100);
 
 /// How to reach a side.
@@ -99,7 +99,7 @@ impl Time {
     }
 }
 
-/// What tells one replica set from another.
+/// What distinguishes one replica set from another.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct SetName {
     #[serde(rename = "setName")]

@@ -109,10 +109,10 @@ pub fn state_name(state: TenantState) -> &'static str {
     }
 }
 
-/// A key that opens some of a tenant's data.
+/// A key that decrypts some of a tenant's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpeningKey {
-    /// A key of the tenant, which opens nothing without the replica set's. `None`: the replica set's key alone.
+    /// A key of the tenant, which decrypts nothing without the replica set's. `None`: the replica set's key alone.
     pub key: Option<String>,
     /// What it opens.
     pub opens: &'static str,
@@ -120,7 +120,7 @@ pub struct OpeningKey {
     pub before_ms: Option<i64>,
 }
 
-/// Every key that still opens any of a tenant's data, as long as the backups that it names exist.
+/// Every key that still decrypts any of a tenant's data, as long as the backups that it names exist.
 pub fn opening_keys(tenant: &Tenant) -> Vec<OpeningKey> {
     let of = |key: Option<&String>, opens, before_ms| OpeningKey { key: key.cloned(), opens, before_ms };
     // Tenants don't let members describe their keys, so the Regions of the replicas are unknown.

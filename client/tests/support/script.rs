@@ -47,8 +47,8 @@ impl Script {
             }
             Step::Fail(status) => Err(status),
             Step::Hang => std::future::pending().await,
-            Step::ServeWhen(reported) => {
-                reported.notified().await;
+            Step::ServeWhen(signal) => {
+                signal.notified().await;
                 serve.await.map(Response::new)
             }
         }

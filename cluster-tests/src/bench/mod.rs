@@ -1,7 +1,7 @@
 //! Benchmarks of whole replica sets, compared with other systems and with the machine's limits.
 //!
 //! ```text
-//! System (Coffer sealed, plain or by MongoDB's protocol, MongoDB, etcd, echo) ─▶ Target, one per client
+//! System (Coffer encrypted, plain or by MongoDB's protocol, MongoDB, etcd, echo) ─▶ Target, one per client
 //! Workload + Keys ─▶ Load (closed or open) ─▶ Measurement ─▶ Cell (rounds, interleaved) ─▶ Report (JSON, SVG, BENCHMARKS.md)
 //! ```
 //!

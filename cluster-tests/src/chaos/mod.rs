@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! RunOptions ─▶ run ─┬─ workloads::Clients      record histories
-//!                    ├─ Nemesis                 injects faults by Schedule into the Battlefield, in rounds
+//!                    ├─ Nemesis                 injects faults by Schedule into the ClusterUnderTest, in rounds
 //!                    ├─ Watcher                 records the leaders
 //!                    └─ judge                   checkers on histories, invariants on members ─▶ report
 //! ```

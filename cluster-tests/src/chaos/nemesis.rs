@@ -134,7 +134,7 @@ impl<'a> Nemesis<'a> {
             injection = self.faults[step.fault].install(self.field, &mut rng).await;
         }
         let name = self.faults[step.fault].name();
-        tracing::info!(step = step.number, fault = name, ?hold, ?injection, "fault");
+        tracing::info!(step = step.number, fault = name, ?hold, ?injection, "tried to inject a fault");
         let (outcome, detail) = match injection {
             Ok(Injection::Installed(what)) => ("installed", what),
             Ok(Injection::Skipped(why)) => ("skipped", why),
@@ -240,7 +240,7 @@ impl<'a> Nemesis<'a> {
     }
 
     fn violated(&mut self, what: String) {
-        tracing::error!(%what, "violation");
+        tracing::error!(%what, "found a violation");
         if self.violations.len() < MOST_VIOLATIONS {
             let at = self.now();
             self.violations.push((at, what));

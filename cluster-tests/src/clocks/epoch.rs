@@ -1,4 +1,4 @@
-//! Tells workloads whether the members' wall clocks are right.
+//! Lets workloads check whether the members' wall clocks are right.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

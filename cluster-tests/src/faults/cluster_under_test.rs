@@ -23,7 +23,7 @@ const LEAVING: &str = "leaving";
 pub struct ClusterUnderTest {
     /// The members, the keys and the processes.
     pub cluster: Cluster,
-    /// Tells workloads when a wall clock is wrong.
+    /// Shows workloads when a wall clock is wrong.
     pub clocks: ClockEpoch,
     /// Members reserved by a fault, by its name: no second fault affects them, except [`ClusterUnderTest::everybody`].
     held: Vec<(u64, &'static str)>,
@@ -51,7 +51,7 @@ pub enum NetworkPart {
 }
 
 impl ClusterUnderTest {
-    /// A battlefield without faults.
+    /// Wraps a cluster that has no faults yet.
     pub fn new(cluster: Cluster) -> Self {
         let last_id = cluster.ids().into_iter().max().unwrap_or_default();
         Self {

@@ -176,7 +176,7 @@ fn fail(
     Ok(())
 }
 
-/// The same each time, so that it can be repeated.
+/// The same each time, so that it can be retried.
 fn request(cluster: &Cluster, (name, region, workloads): Tenant) -> anyhow::Result<CreateTenantRequest> {
     let admin = cluster.kms().admin();
     let region = Region::parse(region)?;

@@ -36,11 +36,11 @@ impl FaultProxy {
     /// Listens on `port` of this machine and forwards to `upstream` (`host:port`).
     pub fn start(runtime: &Handle, service: Service, port: u16, upstream: &str) -> Self {
         let (fault, watched) = watch::channel(ServiceFault::None);
-        let (reported, listening) = watch::channel(false);
+        let (listening_sender, listening) = watch::channel(false);
         let counts = Arc::new(Mutex::new(BTreeMap::new()));
         let shared =
             Shared { service, upstream: upstream.to_owned(), fault: watched, counts: Arc::clone(&counts) };
-        runtime.spawn(listen(port, Arc::new(shared), reported));
+        runtime.spawn(listen(port, Arc::new(shared), listening_sender));
         Self { port, fault, listening, counts }
     }
 
@@ -81,7 +81,7 @@ fn lock(counts: &Mutex<BTreeMap<String, u64>>) -> MutexGuard<'_, BTreeMap<String
 }
 
 /// Keeps the port bound unless the fault requires it to be closed. Ends with the proxy.
-async fn listen(port: u16, shared: Arc<Shared>, reported: watch::Sender<bool>) {
+async fn listen(port: u16, shared: Arc<Shared>, listening_sender: watch::Sender<bool>) {
     let mut fault = shared.fault.clone();
     loop {
         if fault.wait_for(|fault| *fault != ServiceFault::Refused).await.is_err() {
@@ -92,7 +92,7 @@ async fn listen(port: u16, shared: Arc<Shared>, reported: watch::Sender<bool>) {
             tokio::time::sleep(Duration::from_millis(20)).await;
             continue;
         };
-        reported.send_replace(true);
+        listening_sender.send_replace(true);
         loop {
             tokio::select! {
                 closed = fault.wait_for(|fault| *fault == ServiceFault::Refused) => {
@@ -108,7 +108,7 @@ async fn listen(port: u16, shared: Arc<Shared>, reported: watch::Sender<bool>) {
             }
         }
         drop(listener);
-        reported.send_replace(false);
+        listening_sender.send_replace(false);
     }
 }
 

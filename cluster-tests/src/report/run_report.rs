@@ -62,10 +62,10 @@ impl RunReport {
         for found in &self.findings {
             if let Verdict::Violated(violations) = &found.verdict {
                 let seen = found.times.iter().zip(violations);
-                let reported = seen.map(|(time, violation)| {
+                let described = seen.map(|(time, violation)| {
                     (*time, format!("{} {}: {}", found.subject, found.name, violation.what))
                 });
-                timeline.violations.extend(reported);
+                timeline.violations.extend(described);
             }
         }
         timeline.violations.sort();

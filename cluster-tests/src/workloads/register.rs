@@ -23,7 +23,7 @@ const OPERATIONS: i64 = 120;
 /// One in this many clients only reads.
 const READERS: u64 = 3;
 
-/// When an impatient client retries: long compared with an answer, short compared with an election.
+/// When a client with a short timeout retries: long compared with an answer, short compared with an election.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The workload.
@@ -113,7 +113,7 @@ impl Workload for Register {
         "registers with reads, writes and compare-and-sets"
     }
 
-    /// Half of the clients are impatient: if a leader is isolated, they soon find the next one.
+    /// Half of the clients have a short timeout: if a leader is isolated, they soon find the next one.
     fn client_options(&self, options: ClientOptions, rng: &mut ChaCha8Rng) -> ClientOptions {
         let first_try = rng.random_bool(0.5).then_some(SHORT_TIMEOUT);
         ClientOptions { first_try, ..options }

@@ -46,7 +46,7 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
     let load =
         Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded());
 
-    // The first one goes back once, as after a trial.
+    // The first member is downgraded once, as after a trial.
     for (id, programs) in [(1, &current), (1, &released), (1, &current), (2, &current), (3, &current)] {
         let refused = thief.read_log(cluster.member(2)).await?;
         eprintln!("a certificate alone reads the log of member 2: {}", refused.is_none());

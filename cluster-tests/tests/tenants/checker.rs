@@ -48,7 +48,7 @@ pub async fn is_in_files(cluster: &Cluster, member: u64, marker: &str) -> anyhow
     is_in_dir(&dir, &[keys.master, keys.raft, keys.databases].concat(), marker)
 }
 
-/// How many tables of a database any key of a member opens. They are compressed, so no marker would be found in them.
+/// How many tables of a database any key of a member decrypts. They are compressed, so no marker would be found in them.
 pub async fn open_tables(cluster: &Cluster, member: u64, database: &str) -> anyhow::Result<usize> {
     let dir = cluster.member(member).data_dir();
     let id = id_of(cluster, database).await?;
@@ -198,7 +198,7 @@ impl Backups {
         .await?
     }
 
-    /// Opens the secret of a conversion with a tenant's key, or finds it in a record.
+    /// Decrypts the secret of a conversion with a tenant's key, or finds it in a record.
     fn secret_opener(&self) -> SecretOpener {
         let keys = self.tenant_keys.clone();
         let found = Vec::from_iter(self.records.iter().filter_map(|record| record.conversion_secret.clone()));

@@ -85,7 +85,7 @@ async fn a_tenant_signs_up_brings_a_key_is_restored_exported_and_erased() -> any
     run(&cluster, &["tenant", "erase", "acme", "--after", "0s", "--yes"]).await?;
     until_details(&cluster, "acme", is_erased).await?;
     assert!(!verify(0).await?.contains("PENDING"));
-    assert!(!backups_show_acme(&cluster, &store, shop).await?, "its customer key works, and opens nothing");
+    assert!(!backups_show_acme(&cluster, &store, shop).await?, "its customer key works, and decrypts nothing");
     assert!(insert(&cluster, "acme_shop", marked(0..1)).await.is_err(), "a late write");
 
     run(&cluster, &["tenant", "restore", "globex", "--at", &early, "--beside=_early"]).await?;

@@ -192,7 +192,7 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
 
     client.database("kept").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
     client.backups().ship_log().await?;
-    assert!(Backups::read(&cluster, &store).await?.show(MARKER)?, "the tenant's key opens its log");
+    assert!(Backups::read(&cluster, &store).await?.show(MARKER)?, "the tenant's key decrypts its log");
 
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;

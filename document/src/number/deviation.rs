@@ -122,7 +122,7 @@ mod tests {
         for value in [f64::MAX, f64::MIN] {
             deviation.add(&Bson::Double(value));
         }
-        assert!(!deviation.remove(&Bson::Double(f64::MAX)), "the rest cannot be told");
+        assert!(!deviation.remove(&Bson::Double(f64::MAX)), "the rest cannot be determined");
         let mut deviation = Deviation::default();
         for value in [1e20, 1.0, 3.0] {
             deviation.add(&Bson::Double(value));

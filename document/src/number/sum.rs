@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn what_is_taken_back_leaves_nothing() {
         let rest = [bson!(1), bson!(2.5)];
-        for (gone, reported) in [
+        for (gone, is_removable) in [
             (Bson::Int64(i64::MIN), true),
             (bson!(1e300), true),
             (bson!("a"), true),
@@ -255,11 +255,11 @@ mod tests {
         ] {
             let mut sum = Sum::default();
             std::iter::once(&gone).chain(&rest).for_each(|value| sum.add(value));
-            if !reported {
+            if !is_removable {
                 sum.add(&gone);
             }
-            assert_eq!(sum.remove(&gone), reported, "{gone}");
-            if reported {
+            assert_eq!(sum.remove(&gone), is_removable, "{gone}");
+            if is_removable {
                 assert_eq!((sum.total(), sum.average()), (bson!(3.5), Some(bson!(1.75))), "{gone}");
             }
         }

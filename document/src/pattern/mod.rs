@@ -311,7 +311,7 @@ impl Pattern {
         self.sequence.get_or_init(make).as_deref()
     }
 
-    /// The same if it can tell all of a match, which has no captures.
+    /// The sequence for finding a match in `text`, only if the pattern has no captures, which a sequence can't report.
     fn sequence_for_find(&self, text: &str) -> Option<&Sequence> {
         self.linear_in(text).filter(|linear| linear.captures_len() == 1).and_then(|_| self.sequence(text))
     }

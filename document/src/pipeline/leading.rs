@@ -20,7 +20,7 @@ pub struct Leading {
     pub fields: Option<BTreeSet<String>>,
     /// If only one document of each group is needed. Those can come in any order.
     pub ends: Option<GroupEnds>,
-    /// If so many documents will do, drawn evenly; and what tells this sample from others of the command.
+    /// If so many documents will do, drawn evenly; and what distinguishes this sample from others of the command.
     pub sample: Option<(u64, u64)>,
     /// What the store must add to each document.
     pub metadata: Metadata,

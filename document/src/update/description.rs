@@ -50,7 +50,7 @@ struct Writer<'a> {
     steps: Vec<Step<'a>>,
     /// `steps` with dots.
     path: String,
-    /// Whether `path` alone doesn't tell its steps.
+    /// Whether `path` alone doesn't determine its steps.
     is_ambiguous: bool,
     /// Whether a name had a dot, so that two changes can have the same path.
     saw_dot: bool,

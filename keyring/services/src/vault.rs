@@ -1,4 +1,4 @@
-//! The transit engine of HashiCorp Vault and OpenBao. Errors have no codes, so they are told by their words.
+//! The transit engine of HashiCorp Vault and OpenBao. Errors have no codes, so they are recognized by their text.
 
 use std::path::Path;
 use std::time::Duration;

@@ -32,7 +32,7 @@ pub struct AuditedKey {
 }
 
 impl AuditedKey {
-    /// A key that seals files.
+    /// A key that encrypts files.
     pub fn of(owner: KeyOwner, version: KeyVersion) -> Self {
         match owner {
             KeyOwner::Raft => Self { level: KeyLevel::Raft, database: None, version },

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - One line is written and synced at a time, so that a crash leaves at most one incomplete line.
 //! - `len` is the durable length; after a failure, the file is truncated to it before the next write.
-#![expect(clippy::disallowed_types, reason = "the poison tells that a write may be half done")]
+#![expect(clippy::disallowed_types, reason = "the poison shows that a write may be half done")]
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

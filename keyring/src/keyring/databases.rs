@@ -246,7 +246,7 @@ impl Keyring {
         self.add_key(database, round, None)
     }
 
-    /// As [`Keyring::add_database_key`], because the tenant now seals with `key_version`: all files are rewritten.
+    /// As [`Keyring::add_database_key`], because the tenant now encrypts with `key_version`: all files are rewritten.
     ///
     /// # Errors
     /// As [`Keyring::add_database_key`].

@@ -26,12 +26,12 @@ pub struct FormChange {
     round: u64,
     databases: Vec<DatabaseId>,
     /// `None` if encryption is being disabled.
-    sealed: Option<Sealed>,
+    encrypted: Option<EncryptedForm>,
     keys: Keys,
 }
 
 /// What wraps the keys of the encrypted form under the CMK.
-struct Sealed {
+struct EncryptedForm {
     master: Master,
     wrap: CmkWrap,
     audit: AuditKey,
@@ -68,7 +68,7 @@ impl FormChange {
             insert(&mut change.keys, forge.new_key(owner, version)?);
         }
         let master = keyring.master(MasterKey { version, secret })?;
-        change.sealed = Some(Sealed { master, wrap, audit, requests });
+        change.encrypted = Some(EncryptedForm { master, wrap, audit, requests });
         Ok(change)
     }
 
@@ -94,21 +94,21 @@ impl FormChange {
             raft_generation: RaftGeneration(raft),
             round,
             databases: keyring.databases(),
-            sealed: None,
+            encrypted: None,
             keys: Keys::new(),
         })
     }
 
     /// Whether the new form is encrypted.
     pub fn encrypts(&self) -> bool {
-        self.sealed.is_some()
+        self.encrypted.is_some()
     }
 
     /// The wrap of the new master key, with which the customer key is probed during the copy. `None` when encryption is
     /// turned off.
     pub fn wrap_info(&self) -> Option<WrapInfo> {
-        let sealed = self.sealed.as_ref()?;
-        Some(WrapInfo::of_wrap(sealed.master.key.version, &sealed.wrap))
+        let encrypted = self.encrypted.as_ref()?;
+        Some(WrapInfo::of_wrap(encrypted.master.key.version, &encrypted.wrap))
     }
 
     /// The generation for the rebuilt data.
@@ -139,14 +139,14 @@ impl FormChange {
     /// [`KeystoreError::FormStale`] when databases, the generation or encryption changed in the meantime, or when the
     /// disk fails. Unless the disk failed during the switch, nothing is changed.
     pub fn commit(self) -> Result<Keyring, KeystoreError> {
-        let Self { keyring, generation, raft_generation, round, databases, sealed, keys } = self;
+        let Self { keyring, generation, raft_generation, round, databases, encrypted, keys } = self;
         let mut writer = keyring.writer();
         let mut body = keyring.body();
         let alive = body.databases.iter().map(|database| database.id);
         let fits = alive.eq(databases.iter().copied())
             && body.generation.0.checked_add(1) == Some(generation.0)
             && body.raft_generation.0.checked_add(1) == Some(raft_generation.0)
-            && writer.master.is_some() != sealed.is_some();
+            && writer.master.is_some() != encrypted.is_some();
         if !fits {
             return Err(KeystoreError::FormStale);
         }
@@ -155,7 +155,7 @@ impl FormChange {
         // This also completes a later order for the same form; one for the other form remains.
         let later = body.form_order.take().filter(|order| order.round > round);
         let round = match later {
-            Some(order) if order.encryption == sealed.is_some() => order.round,
+            Some(order) if order.encryption == encrypted.is_some() => order.round,
             _ => {
                 body.form_order = later;
                 round
@@ -164,7 +164,7 @@ impl FormChange {
         body.encryption_round = body.encryption_round.max(round);
         let destroyed = all_keys(&body);
         body.strip_keys(round);
-        let Some(Sealed { master, wrap, audit, requests }) = sealed else {
+        let Some(EncryptedForm { master, wrap, audit, requests }) = encrypted else {
             let action = AuditAction::EncryptionTurnedOff { round, generation };
             let mut events = vec![AuditEvent::new(action)];
             events.extend(destruction(&destroyed));

@@ -86,7 +86,7 @@ impl KeystoreBody {
         let kept = |version| Some(version) == newest || needed.contains(&version);
         let gone = database.keys.iter().map(|key| key.version).filter(|version| !kept(*version)).collect();
         database.keys.retain(|key| kept(key.version));
-        // A half that was made for a version of the tenant's key has never sealed a file alone.
+        // A half that was made for a version of the tenant's key has never encrypted a file alone.
         if let Some(TenantMark { key_version: 1.., conversion: Some(conversion), .. }) = &mut database.tenant
         {
             conversion.has_earlier_files &= database.keys.len() > 1;

@@ -28,7 +28,7 @@
 //! - The file is replaced as a whole (temporary, fsync, rename, fsync of the directory): after a
 //!   crash it is the old one or the new one. Nothing in it goes backwards but by that switch.
 //! - The seal is over the parsed content, written again in one canonical form: what a reader
-//!   takes from the file is what was sealed, however the bytes are arranged.
+//!   takes from the file is what the seal authenticates, however the bytes are arranged.
 //! - Nothing of the file is trusted before its seal was checked, save what is needed to check it:
 //!   the names of the CMK and of the member are compared with those that are expected first.
 //! - Lists are ordered by version or id, without doubles; a database is alive or tombstoned.

@@ -48,7 +48,7 @@ causes! {
     PermissionDenied => Denied, SERVICE_DENIES;
     /// The service knows who asks, and refuses the login.
     LoginRefused => Denied, SERVICE_DENIES;
-    /// The key works, but no longer opens this wrap.
+    /// The key works, but no longer decrypts this wrap.
     WrapRetired => Denied, WRAP_RETIRED;
     /// No connection, or no whole answer in time.
     ConnectionFailed => Unreachable, SERVICE_UNAVAILABLE;

@@ -25,7 +25,7 @@ pub struct KmsError {
 }
 
 impl KmsError {
-    /// An error that is not the service's, and that only an operator can mend.
+    /// An error that is not the service's, and that only an operator can fix.
     pub fn misconfigured(code: &str, message: impl Into<String>) -> Self {
         Self { class: KmsErrorClass::Misconfigured, ..Self::from_code(code, message.into()) }
     }

@@ -18,7 +18,7 @@ pub mod codes {
     pub const KEY_NOT_FOUND: &str = "CK0006";
     /// Vault, Google, Azure or a KMIP server denies access.
     pub const SERVICE_DENIES: &str = "CK0007";
-    /// The key no longer opens the stored wrap.
+    /// The key no longer decrypts the stored wrap.
     pub const WRAP_RETIRED: &str = "CK0008";
     /// The service doesn't answer, or is unavailable.
     pub const UNREACHABLE: &str = "CK0010";

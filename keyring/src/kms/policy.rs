@@ -171,7 +171,7 @@ pub fn policies(request: &PolicyRequest<'_>) -> Result<Policies, PolicyError> {
     let user = request.role.unwrap_or(request.identity);
     let mut statement = vec![from(Statement::allow("CofferUsesTheKey", &ACTIONS, keys.clone()))];
     if request.cmk.is_multi_region() {
-        // A replica in any Region opens the data, so the list of keys needs the state of each.
+        // A replica in any Region decrypts the data, so the list of keys needs the state of each.
         let anywhere = request.cmk.to_string().replacen(&format!(":{}:", request.cmk.region()), ":*:", 1);
         statement.push(from(Statement::allow("CofferSeesAllReplicas", &["kms:DescribeKey"], vec![anywhere])));
     }

@@ -98,9 +98,9 @@ impl WrappedKey {
         let nonce = nonce.into();
         let aad = place.aad();
         let payload = Payload { msg: key.bytes(), aad: &aad };
-        let sealed = on_scrubbed_stack(|| cipher(wrapping).encrypt(&nonce, payload))
+        let encrypted = on_scrubbed_stack(|| cipher(wrapping).encrypt(&nonce, payload))
             .expect("32 bytes are within AES-GCM's limits");
-        body.copy_from_slice(&sealed);
+        body.copy_from_slice(&encrypted);
         Ok(Self(out))
     }
 

@@ -87,8 +87,8 @@ async fn the_key_outlives_rotations_and_is_another_after_off_and_on() {
     plain.create_database(ONE, 11).unwrap();
     log.append(started(1)).unwrap();
     let change = coffer_keyring::FormChange::to_sealed(&plain, world.params(), &world.kms, 3).await.unwrap();
-    let sealed: Keyring = change.commit().unwrap();
-    log.set_key(sealed.audit_key());
+    let encrypted: Keyring = change.commit().unwrap();
+    log.set_key(encrypted.audit_key());
     log.append(started(2)).unwrap();
     let report = log.verify(&[head]).unwrap();
     assert!(report.is_sound(), "{report:?}");

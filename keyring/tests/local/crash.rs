@@ -57,7 +57,7 @@ async fn unseal_on(world: &World, files: &Files) -> Option<Keyring> {
     open_on(world, Arc::new(holding(files))).await
 }
 
-/// Without dates, which differ when a change is repeated.
+/// Without dates, which differ when a change is retried.
 fn shape(keyring: &Keyring) -> String {
     let report = keyring.report();
     let raft: Vec<_> = report.raft.iter().map(|key| (key.version, key.wrapped_by)).collect();
@@ -108,7 +108,7 @@ fn text<T>(done: Result<T, KeystoreError>) -> Result<(), String> {
 }
 
 /// An encrypted keystore with every kind of content.
-async fn sealed_files(world: &World) -> Files {
+async fn encrypted_files(world: &World) -> Files {
     let keyring = world.create().await;
     keyring.create_database(DatabaseId::ADMIN, 0).unwrap();
     keyring.create_database(ONE, 11).unwrap();
@@ -144,7 +144,7 @@ async fn every_change_is_all_or_nothing() {
         ("to plain", |keyring, _| text(FormChange::to_plain(keyring, 6).unwrap().commit())),
     ];
     let world = World::new();
-    let files = sealed_files(&world).await;
+    let files = encrypted_files(&world).await;
     // So that a rewrap shows.
     world.admin.rotate(&world.cmk).unwrap();
     for (name, change) in changes {

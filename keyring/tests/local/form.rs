@@ -55,9 +55,9 @@ async fn encryption_is_turned_on_and_off_and_on() {
     let made = made.map(|owner| (owner, *change.key(owner).unwrap().bytes()));
     assert!(change.key(KeyOwner::Database(DatabaseId(99))).is_none());
     assert!(keyring.current(KeyOwner::Raft).is_none() && !keyring.encryption_enabled(), "not switched yet");
-    let sealed = change.commit().unwrap();
+    let encrypted = change.commit().unwrap();
     assert_eq!(is_encrypted(&world.path()).unwrap(), Some(true));
-    for keyring in [&keyring, &sealed, &world.unseal().await.unwrap()] {
+    for keyring in [&keyring, &encrypted, &world.unseal().await.unwrap()] {
         assert!(keyring.encryption_enabled() && keyring.audit_key().is_some());
         assert_eq!(carried(keyring), before);
         assert_eq!((keyring.generation(), keyring.raft_generation()), (Generation(2), RaftGeneration(1)));
@@ -68,12 +68,12 @@ async fn encryption_is_turned_on_and_off_and_on() {
         }
     }
     assert!(matches!(
-        FormChange::to_sealed(&sealed, world.params(), &world.kms, 4).await,
+        FormChange::to_sealed(&encrypted, world.params(), &world.kms, 4).await,
         Err(UnsealError::Keystore(KeystoreError::HasKeys))
     ));
 
-    sealed.add_database_key(ONE, 4).unwrap();
-    let change = FormChange::to_plain(&sealed, 5).unwrap();
+    encrypted.add_database_key(ONE, 4).unwrap();
+    let change = FormChange::to_plain(&encrypted, 5).unwrap();
     assert!(!change.encrypts() && change.key(KeyOwner::Raft).is_none());
     let off = change.commit().unwrap();
     let text = std::fs::read_to_string(world.path()).unwrap();

@@ -1,4 +1,4 @@
-//! Tells addresses on the internet from addresses that lead into the operator's own networks.
+//! Distinguishes addresses on the internet from addresses that lead into the operator's own networks.
 
 use std::net::IpAddr;
 

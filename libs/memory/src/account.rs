@@ -132,7 +132,7 @@ impl Account {
         self.0.held.fetch_add(bytes, Relaxed);
     }
 
-    /// Tells the budget what it holds.
+    /// Reports to the budget how much memory this account holds.
     pub(crate) fn book(&self) {
         let held = Some(self.held()).filter(|held| *held > UNBOOKED).unwrap_or(0);
         if held != self.0.booked.load(Relaxed) {

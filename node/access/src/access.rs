@@ -434,7 +434,7 @@ impl Access {
         })
     }
 
-    /// Whether `id` is certainly no member. A member that may lag can tell that only of removed ones: it must accept a
+    /// Whether `id` is certainly no member. A member that may lag can know that only of removed ones: it must accept a
     /// leader that joined meanwhile.
     fn is_outsider(&self, id: u64) -> bool {
         let member = &self.member;

@@ -89,7 +89,7 @@ impl Users {
         self.stored.get(key).map(|(revision, _)| *revision)
     }
 
-    /// The keys of a user's password. Whether it exists can't be told from them.
+    /// The keys of a user's password. They don't reveal whether the user exists.
     pub fn scram_keys(&self, name: &UserName, mechanism: Mechanism) -> ScramKeys {
         // With a length: the salt of `a.b` in `c` must not reveal that of `b` in `c.a`.
         let decoy = mechanism

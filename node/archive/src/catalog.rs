@@ -48,7 +48,7 @@ impl ListedChain {
     pub fn open(&self, cmks: &Cmks) -> Result<Chain> {
         let open = |head: &ChainHead| Chain::open(self.place.clone(), head.clone(), cmks);
         open(&self.head).or_else(|error| {
-            // Whoever can write can add a head that opens nothing. A denial by KMS stands.
+            // Whoever can write can add a head that decrypts nothing. A denial by KMS stands.
             let may_be_forged = match &error {
                 ArchiveError::Kms { source, .. } => {
                     source.class == KmsErrorClass::Misconfigured && !source.is_unexplained_refusal()
@@ -60,7 +60,7 @@ impl ListedChain {
         })
     }
 
-    /// The other customer keys and standby keys that open it, through older versions of its head.
+    /// The other customer keys and standby keys that decrypt it, through older versions of its head.
     pub fn former_cmks(&self) -> Vec<&KeyName> {
         let mut cmks = Vec::new();
         for cmk in self.older_heads.iter().flat_map(|head| head.cmk().into_iter().chain(head.standby())) {

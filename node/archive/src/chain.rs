@@ -124,12 +124,12 @@ pub struct ChainHead {
 }
 
 impl ChainHead {
-    /// The customer key that opens the chain; `None` if it needs none.
+    /// The customer key that decrypts the chain; `None` if it needs none.
     pub fn cmk(&self) -> Option<&KeyName> {
         self.wrap.as_ref().map(|wrap| &wrap.cmk)
     }
 
-    /// The standby key that opens the chain too.
+    /// The standby key that decrypts the chain too.
     pub fn standby(&self) -> Option<&KeyName> {
         self.standby.as_ref().map(|wrap| &wrap.cmk)
     }

@@ -16,7 +16,7 @@ use crate::in_flight::wait_on;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wrap {
     pub(crate) cmk: KeyName,
-    /// The role that wrapped it, for people: any identity that may decrypt can open it.
+    /// The role that wrapped it, for people: any identity that may decrypt can unwrap it.
     role_arn: String,
     #[serde(with = "base64_text")]
     ciphertext: Vec<u8>,
@@ -44,7 +44,7 @@ pub struct Cmks {
     pub role_arn: String,
     /// Replicas of one key are tried in this order.
     pub accepted: Vec<KeyName>,
-    /// The keys that may open a chain as its standby key.
+    /// The keys that may decrypt a chain as its standby key.
     pub standbys: Vec<KeyName>,
     /// Whether chains without encryption are accepted.
     pub accepts_plain: bool,

@@ -1,4 +1,4 @@
-//! Deletes backups before they expire. It needs no key, and can be repeated after an interruption.
+//! Deletes backups before they expire. It needs no key, and can be retried after an interruption.
 //!
 //! Invariants:
 //! - Packs and lists stay while a later backup of their chain does, which may refer to them.

@@ -25,7 +25,7 @@ impl ChainPlace {
     }
 }
 
-/// What to tell people about hidden objects; `None` if there are none.
+/// The message for operators about hidden objects; `None` if there are none.
 pub fn hidden_text(names: &[String]) -> Option<String> {
     Some(format!(
         "objects of backups were deleted or overwritten: {}, such as {}; restores use their first versions, and \

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Each object has its own key, derived with its random salt, so the frame number is a unique nonce.
-//! - A frame opens only under its own header, name and number.
+//! - A frame can be decrypted only under its own header, name and number.
 
 use std::ops::Range;
 

@@ -188,7 +188,7 @@ impl Backups {
     }
 
     pub(crate) fn audit(&self, detail: String) {
-        tracing::info!(detail, "backups");
+        tracing::info!(detail, "recording a backup event in the audit log");
         self.keys.audit.record(AuditEvent::new(AuditAction::BackupsChanged { detail }));
     }
 }

@@ -33,7 +33,7 @@ fn current(last: Option<BackupCheck>, period: Duration) -> BackupCheck {
     last
 }
 
-/// Whether each customer key that backups need opens them.
+/// Whether each customer key that backups need decrypts them.
 pub(crate) fn of_keys(backups: &Backups, record: &BackupRecord) -> Vec<BackupKeyCheck> {
     let known = lock(&backups.leading.key_checks).clone();
     let period = backups.limits.ship_interval * needed_keys::PERIOD;
@@ -61,7 +61,7 @@ pub(crate) fn with_key(keys: &[BackupKeyCheck], backup: BackupInfo) -> BackupInf
     BackupInfo { key_check: of_key(keys, &backup.cmk_arn), ..backup }
 }
 
-/// What to tell people of a key that is not known to be good.
+/// The message for operators about a key that is not known to be good.
 pub(crate) fn key_text(key: &BackupKeyCheck) -> Option<String> {
     let cmk = &key.cmk_arn;
     let reason = key.check.as_ref().map_or("", |check| &check.reason);

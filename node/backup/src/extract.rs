@@ -32,7 +32,7 @@ pub struct Extract<'a> {
     pub database: &'a str,
     /// Empty: all its collections.
     pub collection: &'a str,
-    /// The member whose keys open the databases of tenants, if this is one.
+    /// The member whose keys decrypt the databases of tenants, if this is one.
     pub live: Option<&'a Arc<Engine>>,
     /// Asked often: whether the work has lost its purpose.
     pub is_cancelled: &'a dyn Fn() -> bool,
@@ -288,7 +288,7 @@ impl Extract<'_> {
     }
 }
 
-/// Opens the backups of converted databases with the tenants' keys that a member can get.
+/// Decrypts the backups of converted databases with the tenants' keys that a member can get.
 pub(crate) fn secret_opener(live: &Arc<Engine>) -> SecretOpener {
     let live = live.clone();
     Arc::new(move |sealed| {

@@ -40,7 +40,7 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::TryStoreRequest>,
     ) -> Result<Response<TryStoreResponse>, Status> {
         admit(&self.0.member, &request)?;
-        // A sealed member can't tell its peers from a holder of their certificates.
+        // A sealed member can't distinguish its peers from a holder of their certificates.
         self.0.member.serving().map_err(unavailable)?;
         Ok(Response::new(try_here(self.0.clone(), request.into_inner()).await))
     }
@@ -96,7 +96,7 @@ pub async fn ask_origin(member: &Member, to: u64) -> Result<String, PeerCallErro
     Ok(call_sealed_peer(member, to, QUICK, pb::NameOriginRequest {}, send).await?.origin)
 }
 
-/// Tells a member, which can be this one, how far the log is shipped, and returns its progress.
+/// Reports to a member, which can be this one, how far the log is shipped, and returns its progress.
 pub(crate) async fn report(backups: &Backups, to: u64, shipped_index: u64) -> Option<ReportBackupResponse> {
     if is_own(backups, to) {
         return report_here(backups, shipped_index).ok();

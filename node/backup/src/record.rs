@@ -82,7 +82,7 @@ pub(crate) fn plain_chains(record: &BackupRecord) -> impl Iterator<Item = &Chain
     record.chains.iter().filter(|chain| chain.cmk_arn.is_empty())
 }
 
-/// The standby key that opens a chain.
+/// The standby key that decrypts a chain.
 pub(crate) fn standby_of(record: &BackupRecord, chain: u64) -> Option<&StandbyChains> {
     record.standbys.iter().find(|standby| standby.chains.contains(&chain))
 }

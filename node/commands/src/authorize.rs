@@ -40,7 +40,7 @@ fn of_pipeline(database: &str, arguments: &Arguments<'_>) -> Option<Right> {
     let (name, options) = fields.next()?.ok().filter(|_| fields.next().is_none())?;
     let is_on =
         |option| options.as_document().is_some_and(|options| options.get_bool(option).unwrap_or(false));
-    // With a name, even an error would tell whether that is a view.
+    // With a name, even an error would reveal whether that is a view.
     let has_no_collection = arguments.peek("aggregate").and_then(RawBsonRef::as_str).is_none();
     Some(match name.as_str() {
         // It shows only what its user may watch, which `tail` checks.

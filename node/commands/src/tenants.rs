@@ -56,7 +56,7 @@ pub(crate) fn check_command_admitted(
 /// Waits while this member fetches the key of the tenant of `database` or unlocks it, so that a restart refuses nothing.
 ///
 /// # Errors
-/// `Overloaded` if that takes too long, as without a leader. The key is not to blame, and drivers may repeat the call.
+/// `Overloaded` if that takes too long, as without a leader. The key is not to blame, and drivers may retry the call.
 pub async fn await_opening(
     context: &Context,
     database: &str,

@@ -1,4 +1,4 @@
-//! Tells the requests that may run on Raft's threads from those that may not.
+//! Distinguishes the requests that may run on Raft's threads from those that may not.
 //!
 //! Invariant: what is not known to be light is heavy. That only costs a change of threads.
 

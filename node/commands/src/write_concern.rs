@@ -124,7 +124,7 @@ impl WriteConcern {
         };
         match unmet {
             None => Ok(reply),
-            Some(unmet) => with_error(reply, self.notify(unmet), is_retryable && unmet == Unmet::SteppedDown),
+            Some(unmet) => with_error(reply, self.error_document(unmet), is_retryable && unmet == Unmet::SteppedDown),
         }
     }
 
@@ -163,7 +163,7 @@ impl WriteConcern {
         }
     }
 
-    fn notify(&self, unmet: Unmet) -> Document {
+    fn error_document(&self, unmet: Unmet) -> Document {
         let (code, message) = match unmet {
             Unmet::TooFewMembers => (ErrorCode::UnsatisfiableWriteConcern, "Not enough data-bearing nodes"),
             Unmet::TimedOut => (ErrorCode::WriteConcernTimeout, "waiting for replication timed out"),
@@ -280,10 +280,10 @@ mod tests {
     fn a_reply_keeps_what_it_says() {
         let reply = Reply::new(doc! { "n": 1 }, 7).unwrap();
         let concern = WriteConcern { members: 3, limit: Some(Duration::from_millis(20)) };
-        let reported = with_error(reply, concern.notify(Unmet::TimedOut), false).unwrap();
-        let reported = Document::from_reader(&reported.bytes[..]).unwrap();
-        let error = reported.get_document("writeConcernError").unwrap();
-        assert_eq!((reported.get_i32("n").unwrap(), reported.get_f64("ok").unwrap()), (1, 1.0));
+        let answer = with_error(reply, concern.error_document(Unmet::TimedOut), false).unwrap();
+        let answer = Document::from_reader(&answer.bytes[..]).unwrap();
+        let error = answer.get_document("writeConcernError").unwrap();
+        assert_eq!((answer.get_i32("n").unwrap(), answer.get_f64("ok").unwrap()), (1, 1.0));
         assert_eq!(error.get_i32("code").unwrap(), 64);
         let info = doc! {
             "writeConcern": { "w": 3, "wtimeout": 20, "provenance": "clientSupplied" }, "wtimeout": true,

@@ -130,8 +130,8 @@ mod tests {
                 assert_eq!(status.code(), Code::InvalidArgument);
                 let info = status.get_details_error_info().unwrap();
                 assert_eq!((info.reason.as_str(), info.metadata["code"].as_str()), ("REFUSED", "9"));
-                let reported = tonic_types::Status::decode(status.details()).unwrap();
-                assert_eq!(reported.message, status.message(), "clients read one or the other");
+                let decoded = tonic_types::Status::decode(status.details()).unwrap();
+                assert_eq!(decoded.message, status.message(), "clients read one or the other");
                 if length == 10 {
                     assert_eq!(status.message(), message);
                 } else if length > 2500 {

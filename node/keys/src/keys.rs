@@ -25,7 +25,7 @@ pub struct Keys {
     pub alerts: Arc<Alerts>,
     /// Where events of the keys are written.
     pub audit: Audit,
-    /// Every key that can open anything of the replica set.
+    /// Every key that can decrypt anything of the replica set.
     pub inventory: Inventory,
     /// What this member knows of each tenant's key.
     pub(crate) tenants: Registry,

@@ -2,7 +2,7 @@
 //!
 //! [`Keys`] contains a member's state. [`cmk`] uses and monitors the key; [`settings`] contains the replica set's
 //! settings for it; [`rotation`] coordinates key operations of the members, one at a time; [`alerts`] contains alerts,
-//! [`audit`] the audit log; [`inventory`] lists the keys that open anything; [`tenants`] has
+//! [`audit`] the audit log; [`inventory`] lists the keys that decrypt anything; [`tenants`] has
 //! the keys of tenants.
 //!
 //! Invariant: no key reaches a log, a metric or a message to another member.

@@ -20,7 +20,7 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 const DEFAULT_WAIT_SECONDS: u64 = 7 * DAY_SECONDS;
 const MAX_WAIT_SECONDS: u64 = 366 * DAY_SECONDS;
 
-/// Orders an erasure, or changes its waiting time. That time counts from the first order, so repeating one postpones nothing.
+/// Orders an erasure, or changes its waiting time. That time counts from the first order, so a retry postpones nothing.
 ///
 /// # Errors
 /// This member doesn't lead, there is no such tenant, or the waiting time is too long.

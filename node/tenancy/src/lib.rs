@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Invariants:
-//! - A tenant's record shows which step is next, and each step can be repeated. So any leader can continue.
+//! - A tenant's record shows which step is next, and each step can be retried. So any leader can continue.
 //! - A step is noted in the record only after it was done, and a receipt states only what the record has.
 
 mod cleanup;
@@ -62,7 +62,7 @@ async fn next_round(serving: &Serving) -> Arc<TenantRecords> {
     }
 }
 
-/// The next round repeats a step that has failed.
+/// The next round retries a step that has failed.
 fn note_failure<T>(tenant: &TenantRecord, step: Result<T, ServiceError>) {
     if let Err(error) = step {
         tracing::debug!(tenant = tenant.name, %error, "work for a tenant failed and will be retried");

@@ -1,7 +1,8 @@
-//! The list of every key that can open anything of a replica set: how lists are combined, and how one reads. Pure code.
+//! The list of every key that can decrypt anything of a replica set: how lists are combined, and how one reads. Pure
+//! code.
 //!
 //! Invariants:
-//! - A key that opened something stays in the list, since copies that were made until then still open with it.
+//! - A key that could decrypt something stays in the list, since it still decrypts the copies that were made until then.
 //! - A replica stays in the list too: Regions can disagree on the replicas, and only its own can say that it is gone.
 //! - A replica counts as able to open data unless KMS has said otherwise at its last check.
 
@@ -32,7 +33,7 @@ pub const COPIES: &str = "copies";
 /// The [`KeyReplica::state`] of a key that KMS doesn't have.
 pub const DELETED: &str = "Deleted";
 
-/// Most keys that open nothing but copies: eight years of a new key each quarter.
+/// Most keys that decrypt nothing but copies: eight years of a new key each quarter.
 const MAX_FORMER_KEYS: usize = 32;
 
 /// The newest of several members' lists, with what the others know besides.
@@ -45,7 +46,7 @@ pub fn merge<'a>(lists: impl IntoIterator<Item = &'a KeyInventory>) -> Option<Ke
 }
 
 impl KeyInventory {
-    /// Whether no key and no replica opens anything, and nothing is readable without one.
+    /// Whether no key and no replica decrypts anything, and nothing is readable without one.
     pub fn closed(&self) -> Check {
         let replicas = self.used_keys().flat_map(|key| &key.replicas).map(KeyReplica::closed);
         let listings = self.used_keys().filter(|key| key.is_multi_region());
@@ -95,7 +96,7 @@ impl KeyInventory {
     }
 }
 
-/// What a key no longer opens may have been copied.
+/// What a key no longer decrypts may have been copied.
 fn inherit_copies(uses: &mut Vec<KeyUse>, older: &[KeyUse], now_ms: i64) {
     let has = |kind: &str| uses.iter().any(|one| one.kind == kind);
     if has(MEMBERS) {
@@ -169,7 +170,7 @@ impl InventoryKey {
 }
 
 impl KeyReplica {
-    /// Whether it opens nothing. After a failed check that is unknown: it may have been enabled since.
+    /// Whether it decrypts nothing. After a failed check that is unknown: it may have been enabled since.
     pub fn closed(&self) -> Check {
         match self.state.is_empty() || !self.error_code.is_empty() {
             true => Check::UNKNOWN,

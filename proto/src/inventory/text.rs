@@ -29,7 +29,7 @@ impl KeyUse {
         }
     }
 
-    /// Says that these backups were moved to another key, but still open with this one.
+    /// Says that these backups were moved to another key, but can still be decrypted with this one.
     #[must_use]
     pub fn rewrapped(self) -> Self {
         Self { text: self.text + " (rewrapped, but the old wrapped key is still in the store)", ..self }

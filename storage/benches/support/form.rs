@@ -1,11 +1,11 @@
 //! What everything here is measured in both of.
 
-/// Whether files are sealed.
+/// Whether files are encrypted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Form {
     /// As a member has them.
     Sealed,
-    /// Byte for byte as RocksDB writes them: what sealing is to be compared with.
+    /// Byte for byte as RocksDB writes them: what encryption is to be compared with.
     Plain,
 }
 

@@ -60,11 +60,11 @@ impl BlockReader {
             }
             let got = read_full(&*self.file, &mut scratch[..span], chunk_offset(first))
                 .map_err(|e| EncryptedFsError::io("read", &self.path, e))?;
-            let mut sealed = &mut scratch[..got];
+            let mut encrypted = &mut scratch[..got];
             let copied = (first..=last).try_for_each(|index| {
-                let here = sealed.len().min(ENCRYPTED_CHUNK_LEN);
-                let (chunk, rest) = std::mem::take(&mut sealed).split_at_mut(here);
-                sealed = rest;
+                let here = encrypted.len().min(ENCRYPTED_CHUNK_LEN);
+                let (chunk, rest) = std::mem::take(&mut encrypted).split_at_mut(here);
+                encrypted = rest;
                 let plain = self.open_chunk(index, chunk)?;
                 // The requested part of this chunk.
                 let start = index * CHUNK_LEN as u64;

@@ -34,7 +34,7 @@ struct BlockBuffer {
     tail: Vec<u8>,
     index: u64,
     /// The current tail is on disk, as the last chunk.
-    tail_sealed: bool,
+    tail_encrypted: bool,
     /// Encrypted chunks that end before `index`.
     out: Vec<u8>,
     nonce_prefix: [u8; 8],
@@ -63,7 +63,7 @@ impl BlockWriter {
         let state = BlockBuffer {
             tail: Vec::new(),
             index: 0,
-            tail_sealed: false,
+            tail_encrypted: false,
             out: Vec::new(),
             nonce_prefix,
             nonce_counter: 0,
@@ -124,11 +124,11 @@ impl BlockWriter {
 
     /// Writes the tail as the last chunk, unless it was already written.
     fn finish_tail(&self, state: &mut BlockBuffer) -> Result<()> {
-        if !state.tail_sealed {
+        if !state.tail_encrypted {
             self.seal_tail(state, &[], true)?;
             let index = state.index;
             self.write_out(state, index)?;
-            state.tail_sealed = true;
+            state.tail_encrypted = true;
         }
         Ok(())
     }
@@ -139,9 +139,9 @@ impl Writable for BlockWriter {
         let state = &mut *self.state.lock();
         state.poison.check(&self.path)?;
         let mut first = state.index;
-        if state.tail_sealed && !data.is_empty() {
+        if state.tail_encrypted && !data.is_empty() {
             // The last chunk will be written again, and the checksum can't take its first version back.
-            state.tail_sealed = false;
+            state.tail_encrypted = false;
             state.checksum = None;
         }
         while state.tail.len() + data.len() > CHUNK_LEN {

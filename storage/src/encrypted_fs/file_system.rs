@@ -109,7 +109,7 @@ impl FileSystem {
     }
 
     /// With encryption off: rejects an encrypted file instead of returning its bytes.
-    pub(super) fn refuse_sealed(file: &dyn DiskFile, path: &Path) -> Result<()> {
+    pub(super) fn refuse_encrypted(file: &dyn DiskFile, path: &Path) -> Result<()> {
         let mut magic = [0u8; MAGIC.len()];
         read_full(file, &mut magic, 0).map_err(|e| EncryptedFsError::io("read", path, e))?;
         if magic == MAGIC {
@@ -141,7 +141,7 @@ impl FileSystem {
     pub(super) fn open_sequential(&self, path: &Path) -> Result<Box<dyn SequentialRead>> {
         let file = self.open(path, OpenMode::Read)?;
         let Some(keys) = &self.keys else {
-            Self::refuse_sealed(&*file, path)?;
+            Self::refuse_encrypted(&*file, path)?;
             return Ok(Box::new(InOrder::new(PlainReader::new(file, path.to_owned()))));
         };
         Ok(match Self::unlock(&**keys, &*file, path)? {
@@ -159,7 +159,7 @@ impl FileSystem {
     pub(super) fn open_random(&self, path: &Path) -> Result<Box<dyn RandomRead>> {
         let file = self.open(path, OpenMode::Read)?;
         let Some(keys) = &self.keys else {
-            Self::refuse_sealed(&*file, path)?;
+            Self::refuse_encrypted(&*file, path)?;
             return Ok(Box::new(PlainReader::new(file, path.to_owned())));
         };
         Ok(match Self::unlock(&**keys, &*file, path)? {
@@ -207,7 +207,7 @@ impl FileSystem {
             Err(e) => return Err(EncryptedFsError::io("open", path, e)),
         };
         let Some(keys) = &self.keys else {
-            Self::refuse_sealed(&*file, path)?;
+            Self::refuse_encrypted(&*file, path)?;
             let end = file.size().map_err(|e| EncryptedFsError::io("size", path, e))?;
             return Ok(Box::new(PlainWriter::new(file, path.to_owned(), end)));
         };

@@ -24,7 +24,7 @@ pub(super) const FRAME_HEAD: usize = 28;
 pub(super) const FRAME_OVERHEAD: usize = FRAME_HEAD + TAG_LEN;
 /// Largest plaintext of one frame: 256 KiB, which limits the buffer for reading.
 pub(super) const MAX_FRAME: usize = 256 << 10;
-/// Tells a mark with a checksum from one with a random nonce.
+/// Distinguishes a mark with a checksum from one with a random nonce.
 const CHECKSUM_SIGN: [u8; 4] = *b"SUM1";
 
 /// The first 28 bytes of a frame.

@@ -48,7 +48,7 @@ pub use key::EncryptionKey;
 pub use key::KeySource;
 pub use options::{allow_missing_wal, harden_options};
 pub use preflight::{
-    EncryptedFile, InstanceState, check_header, check_instance, header_key_versions, sealed_files,
+    EncryptedFile, InstanceState, check_header, check_instance, header_key_versions, encrypted_files,
 };
 pub(crate) use segment::{Segment, SegmentReader, SegmentWriter};
 

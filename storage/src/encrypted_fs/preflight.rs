@@ -90,20 +90,20 @@ pub struct EncryptedFile {
 ///
 /// # Errors
 /// A corrupted header is an error: its version is unknown, so no key may be retired.
-pub fn sealed_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<EncryptedFile>> {
+pub fn encrypted_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<EncryptedFile>> {
     let mut files = Vec::new();
     scan(disk, dir, MAX_DEPTH, &mut files)?;
     Ok(files)
 }
 
-/// Counts the files in an instance's directory by key version; see [`sealed_files`]. Missing versions are no longer
+/// Counts the files in an instance's directory by key version; see [`encrypted_files`]. Missing versions are no longer
 /// needed, unless a file has no version yet.
 ///
 /// # Errors
-/// As [`sealed_files`].
+/// As [`encrypted_files`].
 pub fn header_key_versions(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<u32, u64>> {
     let mut versions = BTreeMap::new();
-    for version in sealed_files(disk, dir)?.into_iter().filter_map(|file| file.key_version) {
+    for version in encrypted_files(disk, dir)?.into_iter().filter_map(|file| file.key_version) {
         *versions.entry(version).or_default() += 1;
     }
     Ok(versions)

@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(needs(Some(85)), Some((81, false)));
         assert!(copies.all().is_empty());
         copies.follow_members(&BTreeMap::new(), Some(20));
-        assert_eq!(copies.needs().unwrap().log_from, 81, "a follower keeps what it was told");
+        assert_eq!(copies.needs().unwrap().log_from, 81, "a follower keeps what the leader has reported");
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub const SHORT_BYTES: usize = 128 << 10;
 const FEW_DELETED: usize = 4;
 
 /// The same for a section of a tenant's database.
-const SHORT_SEALED_BYTES: usize = 4 << 10;
+const SHORT_ENCRYPTED_BYTES: usize = 4 << 10;
 
 /// The time for a byte of a command, relative to an insert without indexes. `None` if its size doesn't limit its time:
 /// it searches, runs conditions that a user has defined, reads large values, or its database is closed.
@@ -26,7 +26,7 @@ pub fn cost_of_byte(databases: &Databases, command: &Command) -> Option<usize> {
         open(section.database_id).is_some()
             && section.pieces.is_none()
             // What it changes is hidden, but so few bytes can't name many documents.
-            && section.sealed.as_ref().is_none_or(|sealed| sealed.bytes.len() <= SHORT_SEALED_BYTES)
+            && section.sealed.as_ref().is_none_or(|sealed| sealed.bytes.len() <= SHORT_ENCRYPTED_BYTES)
             && deleted.count() <= FEW_DELETED
             && changes.all(|change| {
                 !matches!(change.value, Some(Value::Delta(_))) && !Key::is_of_catalog(&change.key)

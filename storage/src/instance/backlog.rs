@@ -1,4 +1,4 @@
-//! The committed sections of a tenant's database that this member could not open.
+//! The committed sections of a tenant's database that this member could not decrypt.
 //!
 //! The newest are in memory, like a memtable: the log has them too. A checkpoint writes them to a file that never
 //! changes, under this member's half of the database's key, and then the log can be purged.
@@ -21,7 +21,7 @@ use crate::{
     raft_types::{LogId, wire},
 };
 
-/// The committed sections of a tenant's database that this member could not open. A clone is a view of one moment.
+/// The committed sections of a tenant's database that this member could not decrypt. A clone is a view of one moment.
 #[derive(Clone, Default)]
 pub struct Backlog {
     stored: BacklogNote,
@@ -111,7 +111,7 @@ impl Backlog {
         create_dirs(&*files.disk, &files.dir)?;
         // A crash may have left one, and an image may share it.
         files.remove(self.stored.files)?;
-        let file = files.sealed().create(&files.path(self.stored.files))?;
+        let file = files.encrypted_files().create(&files.path(self.stored.files))?;
         for part in &self.unstored {
             file.append(&(part.encoded_len() as u32).to_be_bytes())?;
             file.append(&part.encode_to_vec())?;
@@ -170,7 +170,7 @@ impl BacklogFiles {
         number: u32,
         mut take: impl FnMut(&BacklogPart) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let mut file = self.sealed().stream(&self.path(number))?;
+        let mut file = self.encrypted_files().stream(&self.path(number))?;
         let mut length = [0; 4];
         while file.read(&mut length)? == length.len() {
             let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
@@ -211,7 +211,7 @@ impl BacklogFiles {
         self.dir.join(Self::name(number))
     }
 
-    fn sealed(&self) -> Files {
+    fn encrypted_files(&self) -> Files {
         Files::new(self.disk.clone(), self.keys.clone())
     }
 }

@@ -125,7 +125,7 @@ impl DatabaseInstance {
         Self { tenant_key, ..self }
     }
 
-    /// Has an instance from before its conversion seal with `key`, which the keystore must know of.
+    /// Makes an instance from before its conversion encrypt new files with `key`, which the keystore must know of.
     pub fn take_tenant_key(&self, key: &Arc<HeldKey>, opener: &Opener) {
         if self.tenant_key.set(key.clone()).is_ok() {
             opener.caches.empty_after(&self.tenant_key);
@@ -142,7 +142,7 @@ impl DatabaseInstance {
         self.damage.get().is_some_and(|damage| damage.is_found())
     }
 
-    /// The key that seals its sections, if it is a tenant's.
+    /// The key that encrypts its sections, if it is a tenant's.
     pub fn tenant_key(&self) -> Option<&Arc<HeldKey>> {
         self.tenant_key.get()
     }

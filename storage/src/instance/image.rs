@@ -1,4 +1,4 @@
-//! A tenant's database as it travels in snapshots and backups: its sealed files, which need no key to be copied.
+//! A tenant's database as it travels in snapshots and backups: its encrypted files, which need no key to be copied.
 //!
 //! An image is sorted keys and values like any other database, so transfers, checksums and increments need not know
 //! it. No key of a database's own records starts with a zero.

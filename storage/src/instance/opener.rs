@@ -229,7 +229,7 @@ impl Opener {
                     what: format!("the write-ahead log of {instance} is missing"),
                 });
             }
-            tracing::info!(instance, "resuming its interrupted creation");
+            tracing::info!(instance, "resuming the interrupted creation of a RocksDB instance");
             encrypted_fs::allow_missing_wal(&mut options);
         }
         DB::open(&options, dir).map_err(|source| StorageError::Engine { instance, source })

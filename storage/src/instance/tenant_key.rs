@@ -27,7 +27,7 @@ pub fn half_version(in_header: u32) -> KeyVersion {
 
 /// A tenant's key while this member holds it.
 pub struct HeldKey {
-    /// With the version that seals.
+    /// The key, and the version of it that encrypts new data.
     key: RwLock<(Arc<TenantKey>, u32)>,
     withdrawn: OnceLock<DocumentError>,
 }
@@ -39,8 +39,8 @@ impl HeldKey {
 
     /// Takes the versions that it lacks. Neither number falls.
     pub fn update(&self, key: TenantKey, sealing: u32) {
-        let (held, sealed_with) = &mut *self.key.write();
-        *sealed_with = sealing.max(*sealed_with);
+        let (held, encrypts_with) = &mut *self.key.write();
+        *encrypts_with = sealing.max(*encrypts_with);
         if key.version() > held.version() {
             *held = Arc::new(key);
         }
@@ -51,12 +51,12 @@ impl HeldKey {
         self.key.read().0.clone()
     }
 
-    /// The version that seals new sections and files.
+    /// The version that encrypts new sections and files.
     pub fn sealing_version(&self) -> u32 {
         self.key.read().1
     }
 
-    /// Whether it has the version of `sealed`.
+    /// Whether this key has the version that decrypts `sealed`.
     pub fn opens(&self, sealed: &SealedSection) -> bool {
         sealed.key_version <= self.key.read().0.version()
     }
@@ -84,21 +84,21 @@ impl HeldKey {
         let encode = |bytes: &mut Vec<u8>| section.encode(bytes).expect("a vector grows");
         let bytes = key
             .seal_section(key_version, DatabaseId(database_id), section.encoded_len(), encode)
-            .map_err(|error| StorageError::io("seal a section", error))?;
+            .map_err(|error| StorageError::io("encrypt a section", error))?;
         let sealed = Some(SealedSection { key_version, bytes: bytes.into(), time_ms });
         *section = Section { database_id, sealed, ..Section::default() };
         Ok(())
     }
 
-    /// The section of `database` that was sealed.
+    /// Decrypts a section of `database`.
     ///
     /// # Errors
     /// It was changed or moved.
     pub fn open(&self, database: DatabaseId, sealed: &SealedSection) -> Result<Section, WireError> {
         let key = self.key.read().0.clone();
-        let what = "a sealed section";
+        let what = "an encrypted section";
         let bytes = key.open_section(sealed.key_version, database, &sealed.bytes).ok_or_else(|| {
-            WireError::Inconsistent { what, why: "the tenant's key does not open it".to_owned() }
+            WireError::Inconsistent { what, why: "the tenant's key does not decrypt it".to_owned() }
         })?;
         Section::decode(bytes::Bytes::from(bytes)).map_err(|source| WireError::Decode { what, source })
     }

@@ -49,13 +49,13 @@ pub enum Feature {
     SpanningEffects,
     /// Customer keys in other services than AWS, and standby keys.
     KeyServices,
-    /// Tenants: sealed sections, and images in snapshots and backups.
+    /// Tenants: encrypted sections, and images in snapshots and backups.
     Tenants,
     /// Cluster times have the seconds of the wall clock.
     ClusterClock,
     /// Documents of more than 100 levels, and `<>:|?` in the names of databases.
     WiderLimits,
-    /// Members tell a leader their stored votes.
+    /// Members report their stored votes to a leader.
     StoredVotes,
     /// Large inserts into a time series store buckets.
     Buckets,

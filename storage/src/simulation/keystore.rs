@@ -98,7 +98,7 @@ fn one_life(seed: u64, mut disk: SimDisk, trace: &mut Trace, stats: &mut Stats) 
             Ok(()) if found != after => {
                 return Err(format!("{name} was reported as done: {found:?} is found and not {after:?}"));
             }
-            // A failed change may have taken effect, completely: repeating it shows the possible result.
+            // A failed change may have taken effect, completely: retrying it shows the possible result.
             Err(_) if found != before => stats.count("failed edits that were done"),
             _ => {}
         }

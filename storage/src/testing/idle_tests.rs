@@ -58,7 +58,7 @@ fn a_closed_one_is_listed_and_opened_by_whoever_asks() {
     assert_eq!((&shown[0].name, shown[0].collections, shown[0].documents), (&listed[0].name, 1, 2));
     assert!(shown[0].size_on_disk > 0);
     assert_eq!((node.engine.sessions().newest_log_time().unwrap(), time), (Some(77_000), Some(77_000)));
-    assert_eq!(open(&node), [b], "telling of it opens nothing");
+    assert_eq!(open(&node), [b], "reporting on it opens nothing");
 
     assert_eq!(count(&node, a, "c", doc! {}, 0, 0), 2);
     assert_eq!(open(&node), [a, b]);

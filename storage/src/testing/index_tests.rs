@@ -293,11 +293,11 @@ fn the_key_that_is_taken_is_told_beside_the_message() {
     ] {
         let result = node.run(action);
         let error = result.failures.first().map_or(&result.error, |failure| &failure.error);
-        let reported = error.as_ref().map_or(&[][..], |error| &error.details);
-        let found = if reported.is_empty() {
+        let details = error.as_ref().map_or(&[][..], |error| &error.details);
+        let found = if details.is_empty() {
             doc! {}
         } else {
-            coffer_document::decode_document(reported).unwrap()
+            coffer_document::decode_document(details).unwrap()
         };
         assert_eq!(found, expected);
     }

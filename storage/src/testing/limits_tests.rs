@@ -138,9 +138,9 @@ fn what_one_entry_writes_and_tells_is_bounded() {
     let Action::Insert(alike) = insert(db, "c", &alike) else { unreachable!() };
     let result = node.run(Action::Insert(InsertDocuments { ordered: false, ..alike }));
     assert_eq!((result.inserted, result.failures.len()), (1, 999));
-    let reported: usize =
+    let error_bytes: usize =
         result.failures.iter().map(|failure| failure.error.as_ref().unwrap().message.len()).sum();
-    assert!(reported < 2 << 20, "{reported} bytes");
+    assert!(error_bytes < 2 << 20, "{error_bytes} bytes");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Keys are replaced while data are written and read, and the old ones open nothing any more.
+//! Keys are replaced while data are written and read, and the old ones decrypt nothing any more.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     AggregateQuery, Cancel, FindQuery, StorageError, StorageOptions,
-    encrypted_fs::{check_header, sealed_files},
+    encrypted_fs::{check_header, encrypted_files},
     instance::{FixedKey, RingKeys},
 };
 
@@ -43,7 +43,7 @@ fn owner(db: u64) -> KeyOwner {
 /// The key versions in the headers of a directory's files; all must have one.
 fn versions(disk: &dyn Disk, dir: &Path) -> Vec<u32> {
     let mut versions: Vec<u32> =
-        sealed_files(disk, dir).unwrap().iter().map(|file| file.key_version.expect("all are made")).collect();
+        encrypted_files(disk, dir).unwrap().iter().map(|file| file.key_version.expect("all are made")).collect();
     versions.sort_unstable();
     versions.dedup();
     versions
@@ -120,7 +120,7 @@ fn a_database_comes_under_its_new_key_while_it_is_written_and_read() {
     }
     let before = content(&node, db);
     assert_eq!(before.len(), 250);
-    for file in sealed_files(&RealDisk, &files).unwrap() {
+    for file in encrypted_files(&RealDisk, &files).unwrap() {
         assert!(check_header(&RealDisk, &FixedKey::new(old_key.clone()), &file.path).is_err(), "{file:?}");
     }
     node.commit();
@@ -213,7 +213,7 @@ fn a_drop_is_shredded_when_no_key_opens_a_file_that_held_it() {
     shred(&mut node).unwrap();
     assert_eq!(versions(&RealDisk, &raft), [2]);
     assert_eq!(node.keyring.versions(KeyOwner::Raft), [KeyVersion(2)]);
-    for file in sealed_files(&RealDisk, &raft).unwrap() {
+    for file in encrypted_files(&RealDisk, &raft).unwrap() {
         assert!(check_header(&RealDisk, &FixedKey::new(old_key.clone()), &file.path).is_err(), "{file:?}");
         let live = RingKeys::new(node.keyring.clone(), KeyOwner::Raft);
         assert_eq!(check_header(&RealDisk, &live, &file.path).unwrap(), Some(2));

@@ -57,7 +57,7 @@ fn code_of(error: &StorageError) -> i32 {
 }
 
 /// The type of each event, with the `_id` of its document.
-fn reported(events: &[Document]) -> String {
+fn summarize(events: &[Document]) -> String {
     let one = |event: &Document| {
         let id = event.get_document("documentKey").map(|key| format!(" {}", key.get("_id").unwrap()));
         format!("{}{}", event.get_str("operationType").unwrap(), id.unwrap_or_default())
@@ -165,7 +165,7 @@ fn a_stream_resumes_after_every_event_also_after_a_crash() {
     member.node.run(Action::Delete(delete(a, "c", doc! {"_id": 2})));
     let all = member.events(Watched::Set, from_the_start()).unwrap();
     assert_eq!(
-        reported(&all),
+        summarize(&all),
         "insert 1, insert 2, insert 3, insert 4, insert 5, update 1, replace 3, delete 2"
     );
     assert_eq!(all[2].get_document("fullDocument").unwrap(), &large[0]);
@@ -175,7 +175,7 @@ fn a_stream_resumes_after_every_event_also_after_a_crash() {
         assert_eq!(member.events(Watched::Set, Start::ResumeAfter(token(event))).unwrap(), all[seen..]);
     }
     assert_eq!(
-        reported(&member.events(collection(), from_the_start()).unwrap()),
+        summarize(&member.events(collection(), from_the_start()).unwrap()),
         "insert 1, insert 2, update 1, delete 2"
     );
     let foreign = StreamRequest { cluster: [8; 16], ..request(Watched::Set, Start::After(token(&all[0]))) };
@@ -197,7 +197,7 @@ fn writes_to_other_collections_wake_nobody_and_still_move_the_token() {
     assert_ne!(stream.resume_token(), before);
     member.insert(member.a, "c", [2]);
     assert!(stream.watcher().due(engine.streams()).now_or_never().is_some());
-    assert_eq!(reported(&member.read(&mut stream).unwrap()), "insert 2");
+    assert_eq!(summarize(&member.read(&mut stream).unwrap()), "insert 2");
 }
 
 #[test]
@@ -213,10 +213,10 @@ fn a_write_without_events_is_a_gap_for_those_before_it() {
     let mut stream = member.watch(collection(), Start::Now);
     member.node.feature = FEATURE;
     member.insert(a, "c", [2]);
-    // While a new member has not told its version, members evaluate commands themselves.
+    // While a new member has not reported its version, members evaluate commands themselves.
     member.node.feature = 4;
     member.insert(a, "c", [3]);
-    assert_eq!(reported(&member.read(&mut stream).unwrap()), "insert 2, insert 3");
+    assert_eq!(summarize(&member.read(&mut stream).unwrap()), "insert 2, insert 3");
     assert_eq!(
         member.events(collection(), from_the_start()),
         Err(ErrorCode::ChangeStreamHistoryLost.number())
@@ -226,7 +226,7 @@ fn a_write_without_events_is_a_gap_for_those_before_it() {
     let mut later = member.watch(collection(), Start::Now);
     member.insert(a, "c", [5]);
     assert_eq!(member.read(&mut stream), Err(ErrorCode::ChangeStreamHistoryLost.number()));
-    assert_eq!(reported(&member.read(&mut later).unwrap()), "insert 5");
+    assert_eq!(summarize(&member.read(&mut later).unwrap()), "insert 5");
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
         member.run_with(insert(a, "c", &[document]), |command| command.now_ms = start + hour * HOUR);
     }
     let at = |hour: i64| Start::At(Timestamp { time: ((start + hour * HOUR) / 1000) as u32, increment: 0 });
-    assert_eq!(reported(&member.events(collection(), at(8)).unwrap()), "insert 8, insert 9");
+    assert_eq!(summarize(&member.events(collection(), at(8)).unwrap()), "insert 8, insert 9");
     assert_eq!(member.trim(start + 24 * HOUR), 0);
     assert!(member.node.engine.databases().close_idle(coffer_keyring::DatabaseId(a)).unwrap());
     assert_eq!(member.trim(start + 26 * HOUR + 1), 1);
@@ -274,7 +274,7 @@ fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
         Err(ErrorCode::ChangeStreamHistoryLost.number())
     );
     let last = Start::At(ClusterTime(member.node.engine.databases().published_index() - 1).timestamp());
-    assert_eq!(reported(&member.events(collection(), last).unwrap()), "insert 3");
+    assert_eq!(summarize(&member.events(collection(), last).unwrap()), "insert 3");
 }
 
 #[test]
@@ -294,15 +294,15 @@ fn the_drop_of_a_database_reaches_only_those_who_have_read_everything() {
     member.insert(again, "c", [3]);
 
     assert_eq!(member.read(&mut slow), Err(ErrorCode::ChangeStreamHistoryLost.number()));
-    assert_eq!(reported(&member.read(&mut quiet).unwrap()), "drop, invalidate");
+    assert_eq!(summarize(&member.read(&mut quiet).unwrap()), "drop, invalidate");
     assert!(member.read(&mut missing).unwrap().is_empty() && !missing.is_done());
-    assert_eq!(reported(&member.read(&mut set).unwrap()), "drop, drop, dropDatabase, insert 3");
+    assert_eq!(summarize(&member.read(&mut set).unwrap()), "drop, drop, dropDatabase, insert 3");
     let ended = member.read(&mut own).unwrap();
-    assert_eq!(reported(&ended), "drop, drop, dropDatabase, invalidate");
+    assert_eq!(summarize(&ended), "drop, drop, dropDatabase, invalidate");
     assert_eq!(member.events(database(), Start::ResumeAfter(last)).unwrap(), ended[2..]);
     assert_eq!(member.events(database(), Start::ResumeAfter(token(&ended[2]))).unwrap(), ended[3..]);
     assert_eq!(member.events(database(), Start::ResumeAfter(token(&ended[3]))), Err(260));
-    assert_eq!(reported(&member.events(database(), Start::After(token(&ended[3]))).unwrap()), "insert 3");
+    assert_eq!(summarize(&member.events(database(), Start::After(token(&ended[3]))).unwrap()), "insert 3");
 }
 
 #[test]
@@ -325,12 +325,12 @@ fn changes_of_the_catalog_are_expanded_events_and_a_rename_ends_the_streams_of_b
         Shape { after: FullDocument::Image(Image::Required), before: Image::Required, is_expanded: true };
     let mut stream = member.open(StreamRequest { shape, ..request(collection(), from_the_start()) }).unwrap();
     let events = member.read(&mut stream).unwrap();
-    assert_eq!(reported(&events), "create, insert 1, createIndexes, modify, update 1, rename, invalidate");
+    assert_eq!(summarize(&events), "create, insert 1, createIndexes, modify, update 1, rename, invalidate");
     let images =
         ["fullDocumentBeforeChange", "fullDocument"].map(|name| events[4].get_document(name).unwrap());
     assert_eq!(images, [&doc! {"_id": 1}, &doc! {"_id": 1, "n": 1}]);
     let target = Watched::Collection("a".to_owned(), "d".to_owned());
-    assert_eq!(reported(&member.events(target, from_the_start()).unwrap()), "rename, invalidate");
+    assert_eq!(summarize(&member.events(target, from_the_start()).unwrap()), "rename, invalidate");
 }
 
 #[test]

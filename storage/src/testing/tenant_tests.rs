@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     Cancel, ClusterTime, FEATURE, FindQuery, StorageError, SystemKind,
-    encrypted_fs::{EncryptionKey, KeySource, check_header, sealed_files},
+    encrypted_fs::{EncryptionKey, KeySource, check_header, encrypted_files},
     raft_types::{Entry, wire},
     sequencer::{Grouping, Request, Sequencer},
     streams::{ChangeStream, Namespaces, Start, Tail, Wanted, Watched},
@@ -178,7 +178,7 @@ fn neither_the_log_nor_the_members_own_key_shows_a_document_or_a_collection() {
     for (id, opens) in [(DatabaseId(plain), true), (DatabaseId(database), false)] {
         let disk = &**node.engine.databases().opener().disk();
         let half = node.keyring.current(KeyOwner::Database(id));
-        let files = sealed_files(disk, &node.engine.databases().dir(id)).unwrap();
+        let files = encrypted_files(disk, &node.engine.databases().dir(id)).unwrap();
         assert!(files.iter().any(|file| file.path.extension().is_some_and(|found| found == "sst")));
         for file in files.iter().filter(|file| file.key_version.is_some()) {
             assert_eq!(
@@ -377,7 +377,7 @@ fn a_new_version_locks_a_member_that_lacks_it_and_replaces_all_files() {
     let databases = leader.engine.databases();
     (0..10).for_each(|_| leader.engine.keys().rewrite_databases().unwrap());
     assert_eq!(leader.keyring.versions(KeyOwner::Database(id)).len(), 1);
-    let files = sealed_files(&**databases.opener().disk(), &databases.dir(id)).unwrap();
+    let files = encrypted_files(&**databases.opener().disk(), &databases.dir(id)).unwrap();
     assert!(
         files.iter().filter_map(|file| file.key_version).all(|version| version == 2 << 20 | 2),
         "{files:?}"

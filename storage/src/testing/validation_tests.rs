@@ -149,7 +149,7 @@ fn explanations_have_a_limit_and_change_nothing() {
     let documents: Vec<Document> = (0..8).map(|id| doc! {"_id": id}).collect();
     let result =
         node.run(Action::Insert(InsertDocuments { ordered: false, ..insert_documents(db, &documents) }));
-    let reported = details(&result);
-    assert_eq!((reported.len(), result.inserted), (8, 0));
-    assert!(reported.iter().any(|details| details.is_empty()), "the last have no reasons any more");
+    let all_details = details(&result);
+    assert_eq!((all_details.len(), result.inserted), (8, 0));
+    assert!(all_details.iter().any(|details| details.is_empty()), "the last have no reasons any more");
 }

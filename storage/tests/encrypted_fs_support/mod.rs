@@ -1,4 +1,4 @@
-//! What the tests of the sealed file system share.
+//! What the tests of the encrypted file system share.
 #![allow(dead_code, missing_docs)] // each test file uses a part
 
 use std::path::{Path, PathBuf};
@@ -154,7 +154,7 @@ pub fn kind(path: &Path) -> &'static str {
         .unwrap_or("other")
 }
 
-/// Physical ranges of the frames of a sealed stream file.
+/// Physical ranges of the frames of an encrypted stream file.
 pub fn frames(content: &[u8]) -> Vec<std::ops::Range<usize>> {
     let mut at = 80;
     let mut out = Vec::new();

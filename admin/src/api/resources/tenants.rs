@@ -80,13 +80,13 @@ pub(super) struct TenantView {
     key: String,
     /// 0 until its key has worked once.
     key_version: u32,
-    /// These keys open older backups until `cleanup` is complete.
+    /// These keys decrypt older backups until `cleanup` is complete.
     former_keys: Vec<String>,
     /// Whether databases from before its creation can still be read without its key.
     converting: bool,
     /// Those of them whose conversion has not begun.
     unconverted_databases: Vec<String>,
-    /// Chains of backups that began before open without its key until `cleanup` is complete.
+    /// Chains of backups that began before can be decrypted without its key until `cleanup` is complete.
     converted: Option<Moment>,
     has_link: bool,
     login: TenantAccess,

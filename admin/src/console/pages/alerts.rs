@@ -1,4 +1,4 @@
-//! Alerts, who is told of them, and notices that wait.
+//! Alerts, who is notified of them, and notices that wait.
 
 use std::collections::BTreeMap;
 

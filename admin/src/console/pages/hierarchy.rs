@@ -31,7 +31,7 @@ pub struct Key {
 
 impl HtmlSafe for Key {}
 
-/// Every customer key that opens anything of the cluster.
+/// Every customer key that decrypts anything of the cluster.
 pub fn customer_keys(row: &ClusterRow<'_>) -> Vec<Key> {
     let mut keys: Vec<_> = row.inventory.iter().flat_map(|known| known.0.keys.clone()).collect();
     // Older versions have no inventory, and it follows a change of the key by moments.

@@ -14,7 +14,8 @@ use crate::{Error, Migration, Phase, Target};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long the builds in a Coffer may all stand still. MongoDB doesn't tell their progress, so they have no limit there.
+/// How long the builds in a Coffer may all stand still. MongoDB doesn't report their progress, so they have no limit
+/// there.
 const STALL_TIMEOUT: Duration = Duration::from_secs(900);
 
 impl Target {

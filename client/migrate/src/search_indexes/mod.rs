@@ -156,7 +156,7 @@ impl Server {
         Ok(self.search_indexes_with_progress(name).await?.0)
     }
 
-    /// Also returns how many documents the builds have processed together, which only Coffer tells.
+    /// Also returns how many documents the builds have processed together, which only Coffer reports.
     async fn search_indexes_with_progress(&self, name: &Namespace) -> Result<(SearchIndexes, i64), Error> {
         if self.lacks_search.get() {
             return Ok((SearchIndexes::Unlisted, 0));

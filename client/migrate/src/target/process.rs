@@ -1,4 +1,4 @@
-//! Tells a process that has ended from one that is paused, if both ran on the same machine. The target can't.
+//! Distinguishes a process that has ended from one that is paused, if both ran on the same machine. The target can't.
 
 use std::os::unix::fs::MetadataExt;
 use std::{fmt, fs, io};

@@ -243,7 +243,7 @@ impl Target {
     pub(crate) async fn hand_over(&self, state: State) -> Result<(), Error> {
         let State { source, selection, moved, mut finished, .. } = state;
         finished.push(Finished { source, selection, moved, at: DateTime::now() });
-        // With its owner, so that a write whose reply is lost can be repeated.
+        // With its owner, so that a write whose reply is lost can be retried.
         let owner = self.fence()?.owner;
         let record = doc! { "finished": serialize_to_bson(&finished)?, "owner": owner };
         self.progress.retry(async || self.update_owned(owner, record.clone()).await).await?;

@@ -121,7 +121,7 @@ impl Account {
         )
     }
 
-    /// What the operator must be told of its fate.
+    /// The note for the operator about the planned action, if one is needed.
     pub fn note(&self) -> Option<String> {
         match self.planned_action {
             PlannedAction::Stays(why) => Some(why.to_owned()),

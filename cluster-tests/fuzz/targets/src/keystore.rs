@@ -1,4 +1,4 @@
-//! The keystore of a member, sealed or plain.
+//! The keystore of a member, encrypted or plain.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Sealed files: header, frames of a stream, chunks of a block file.
+//! Encrypted files: header, frames of a stream, chunks of a block file.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -136,8 +136,8 @@ replays!(
 fn what_panics_is_kept_and_told() {
     let target = Target { name: "made-up", run: |bytes| assert!(!bytes.contains(&7), "a seven") };
     run(&target, "without", b"abc");
-    let reported = catch_unwind(|| run(&target, "with", &[1, 7])).unwrap_err();
-    let text = reported.downcast_ref::<String>().unwrap();
+    let payload = catch_unwind(|| run(&target, "with", &[1, 7])).unwrap_err();
+    let text = payload.downcast_ref::<String>().unwrap();
     let path = text.split("is in ").nth(1).unwrap();
     assert_eq!(std::fs::read(path).unwrap(), [1, 7]);
     std::fs::remove_file(path).unwrap();

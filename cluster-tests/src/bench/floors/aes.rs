@@ -1,4 +1,4 @@
-//! How fast one core seals.
+//! How fast one core encrypts.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};

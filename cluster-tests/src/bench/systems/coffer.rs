@@ -29,8 +29,8 @@ impl Coffer {
     ///
     /// # Errors
     /// If they don't become ready.
-    pub async fn start(sealed: bool, members: u64) -> anyhow::Result<Self> {
-        Self::start_with(sealed, members, |_| {}).await
+    pub async fn start(encrypted: bool, members: u64) -> anyhow::Result<Self> {
+        Self::start_with(encrypted, members, |_| {}).await
     }
 
     /// Starts `members` members with these settings.
@@ -38,16 +38,16 @@ impl Coffer {
     /// # Errors
     /// If they don't become ready.
     pub async fn start_with(
-        sealed: bool,
+        encrypted: bool,
         members: u64,
         change: impl FnOnce(&mut Settings),
     ) -> anyhow::Result<Self> {
         let builder =
             ClusterBuilder::new("bench").members(members).lock_held().default_clocks().settings(change);
-        let builder = if sealed { builder } else { builder.plaintext() };
+        let builder = if encrypted { builder } else { builder.plaintext() };
         Ok(Self {
             cluster: builder.start().await?,
-            name: if sealed { "Coffer" } else { "Coffer, encryption off" },
+            name: if encrypted { "Coffer" } else { "Coffer, encryption off" },
         })
     }
 

@@ -18,7 +18,7 @@ use crate::mongo_connection::{MongoConnection, Refusal, Sequence};
 
 pub(in crate::bench) const DATABASE: &str = "bench";
 
-// How drivers' `withTransaction` repeats a transaction: after a random part of a growing backoff, up to a time limit.
+// How drivers' `withTransaction` retries a transaction: after a random part of a growing backoff, up to a time limit.
 const BASE_BACKOFF: Duration = Duration::from_millis(5);
 const BACKOFF_GROWTH: f64 = 1.5;
 const LONGEST_BACKOFF: Duration = Duration::from_millis(500);

@@ -44,7 +44,7 @@ pub(super) async fn acknowledged_beyond(
     let collection = client.database("chaos_directories").collection("c");
     let options = UpdateOptions::upsert();
     let by = Instant::now() + ACKNOWLEDGED;
-    // The leader tells its peers its last log index with each append, so what arrived later proves at least this.
+    // The leader sends its peers its last log index with each append, so what arrived later proves at least this.
     let mut sent_after = None;
     while Instant::now() < by {
         let filter = doc! { "_id": 1 };

@@ -56,7 +56,7 @@ fn take(field: &mut ClusterUnderTest, part: NetworkPart, fault: &'static str) ->
     Ok(())
 }
 
-/// The network of a battlefield after a successful [`take`].
+/// The network of the cluster under test after a successful [`take`].
 fn network(field: &ClusterUnderTest) -> anyhow::Result<&Network> {
     field.cluster.network().ok_or_else(|| anyhow::anyhow!("the network no longer exists"))
 }

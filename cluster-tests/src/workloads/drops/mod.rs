@@ -94,7 +94,7 @@ impl Drops {
         Some(Prepared { transaction, process, value })
     }
 
-    /// Reads where the commits are in the log. The reply to a repeated commit can name a later index, an event can't.
+    /// Reads where the commits are in the log. The reply to a retried commit can name a later index, an event can't.
     async fn watch(
         &self,
         context: &WorkloadContext,

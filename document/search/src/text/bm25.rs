@@ -46,7 +46,7 @@ impl Bm25 {
         (1.0 + (self.documents.saturating_sub(documents) as f64 + 0.5) / (having + 0.5)).ln() as f32
     }
 
-    /// Never more than `weight`, which is the rarity times the boost.
+    /// Never more than `weight`, which is the inverse document frequency (idf) times the boost.
     #[inline]
     pub fn score(&self, weight: f32, frequency: f32, encoded_length: u8) -> f32 {
         weight - weight / (1.0 + frequency * self.factors[usize::from(encoded_length)])

@@ -1,4 +1,5 @@
-//! The fixed, random-looking rotation that spreads a vector evenly over its dimensions, so that their signs tell most about it.
+//! The fixed, random-looking rotation that spreads a vector evenly over its dimensions, so that their signs reveal most
+//! about it.
 //!
 //! Stored codes depend on it: it must not change within a [format](crate::FORMAT).
 

@@ -54,7 +54,7 @@ enum Way<H: Host> {
     /// No row has come yet.
     Unknown,
     Index(Box<ByIndex<H>>),
-    /// By a search that tells whether it scans the collection.
+    /// By a search that reports whether it scans the collection.
     Trial,
     Search,
     /// By a table, which has yet to be created.

@@ -88,7 +88,7 @@ impl Unwind {
         Ok(Self { path: PlainPath::parse(path)?, index, preserve, next_filter: None })
     }
 
-    /// Tells it the filter of the next stage.
+    /// Gives this stage the filter of the stage that follows it.
     pub(in crate::pipeline) fn precede(&mut self, filter: &Filter) {
         let paths =
             filter.paths().map(|paths| paths.into_iter().map(|path| path.text()).chain([self.path.text()]));

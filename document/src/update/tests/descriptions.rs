@@ -109,7 +109,7 @@ fn mirror(old: &Document, description: &Document) -> Bson {
     root
 }
 
-/// With the fields of all documents sorted: a description doesn't tell that a pipeline moved one.
+/// With the fields of all documents sorted: a description doesn't show that a pipeline moved one.
 fn sorted(value: &Bson) -> Bson {
     match value {
         Bson::Array(elements) => elements.iter().map(sorted).collect(),

@@ -1,7 +1,7 @@
 //! The credentials of this machine, before any role is assumed.
 //!
 //! Invariants:
-//! - A query is never cancelled by an impatient caller: a slow program finishes, and the next caller gets its result.
+//! - A query is never cancelled when its caller times out: a slow program finishes, and the next caller gets its result.
 //! - At most one query per Region runs at a time, and at most one in total if it runs a program.
 //! - Results of programs and logins are kept until they expire or AWS rejects them. All others are fetched by every
 //!   probe, so that changes of files and trust policies are detected; by the probes of all tenants, once in [`JUST_ASKED`].
@@ -201,7 +201,7 @@ impl OwnCredentials {
         if let Some(answer) = state.asking.get(&about) {
             return answer.clone();
         }
-        let (notify, answer) = watch::channel(None);
+        let (answer_sender, answer) = watch::channel(None);
         state.asking.insert(about.clone(), answer.clone());
         drop(state);
         let base = self.base.clone();
@@ -219,7 +219,7 @@ impl OwnCredentials {
             };
             let result = asked.end(found);
             // The caller may have stopped waiting.
-            let _ = notify.send(Some(result));
+            let _ = answer_sender.send(Some(result));
         });
         answer
     }

@@ -102,9 +102,9 @@ async fn what_sts_refuses_is_classed_by_its_code() {
 #[tokio::test]
 async fn a_valid_session_outlives_an_outage_of_sts() {
     let out = Arc::new(AtomicBool::new(false));
-    let reported = Arc::clone(&out);
+    let is_out = Arc::clone(&out);
     let server = Server::start(move |before, request| match request.operation.as_str() {
-        "AssumeRole" if reported.load(Ordering::Relaxed) => Answer::Close,
+        "AssumeRole" if is_out.load(Ordering::Relaxed) => Answer::Close,
         "AssumeRole" => session(before, LATER),
         _ => encrypted(),
     });
@@ -205,9 +205,9 @@ fn in_seconds(seconds: u64) -> String {
 #[tokio::test]
 async fn a_session_is_renewed_before_it_ends_and_used_to_its_end_where_that_fails() {
     let out = Arc::new(AtomicBool::new(false));
-    let reported = Arc::clone(&out);
+    let is_out = Arc::clone(&out);
     let server = Server::start(move |before, request| match request.operation.as_str() {
-        "AssumeRole" if reported.load(Ordering::Relaxed) => Answer::Close,
+        "AssumeRole" if is_out.load(Ordering::Relaxed) => Answer::Close,
         "AssumeRole" => session(before, &in_seconds(45)),
         _ => encrypted(),
     });
@@ -224,11 +224,11 @@ async fn a_session_is_renewed_before_it_ends_and_used_to_its_end_where_that_fail
 #[tokio::test]
 async fn an_ended_session_with_sts_out_is_an_outage_of_credentials() {
     let out = Arc::new(AtomicBool::new(false));
-    let reported = Arc::clone(&out);
+    let is_out = Arc::clone(&out);
     let server = Server::start(move |before, request| match request.operation.as_str() {
-        "AssumeRole" if reported.load(Ordering::Relaxed) => Answer::Close,
+        "AssumeRole" if is_out.load(Ordering::Relaxed) => Answer::Close,
         "AssumeRole" => session(before, LATER),
-        _ if reported.load(Ordering::Relaxed) => Answer::error(400, "ExpiredTokenException"),
+        _ if is_out.load(Ordering::Relaxed) => Answer::error(400, "ExpiredTokenException"),
         _ => encrypted(),
     });
     let server = server.await;

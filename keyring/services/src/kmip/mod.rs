@@ -198,7 +198,7 @@ impl Key for Kmip<'_> {
             };
             Value(&answer).all(Tag::Attribute).find(is_named)?.get(Tag::AttributeValue)
         });
-        // KMIP lets a deactivated or compromised key decrypt, so it still counts as opening data.
+        // KMIP lets a deactivated or compromised key decrypt, so it still counts as able to decrypt data.
         let state = match state.and_then(Value::number).ok_or_else(no_kmip)? {
             1 => KeyState::Other("PreActive".to_owned()),
             2 => KeyState::Enabled,

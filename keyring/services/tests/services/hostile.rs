@@ -60,9 +60,9 @@ async fn silence_and_other_protocols_end_in_an_outage() {
         let server = KeyServer::start(service);
         let wrap = stored(&services(&server.options), &server.key).await;
         server.ask("hang", "");
-        let short_timeout =
+        let short_timeout_client =
             services_on(&server.options, Network { timeout: Duration::from_millis(50), ..NETWORK });
-        let error = short_timeout.describe(&wrap.region, &wrap.cmk).await.unwrap_err();
+        let error = short_timeout_client.describe(&wrap.region, &wrap.cmk).await.unwrap_err();
         assert!(
             error.cause() == Some(Cause::ConnectionFailed) && error.message.contains("did not answer"),
             "{error}"

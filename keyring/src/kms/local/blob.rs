@@ -25,7 +25,7 @@ pub(super) struct Blob<'a> {
     pub(super) material_id: String,
     head: &'a [u8],
     nonce: [u8; NONCE_LEN],
-    sealed: &'a [u8],
+    encrypted: &'a [u8],
 }
 
 impl<'a> Blob<'a> {
@@ -36,13 +36,13 @@ impl<'a> Blob<'a> {
         }
         let (id, rest) = rest.split_at_checked(usize::from(id_len))?;
         let (material, rest) = rest.split_first_chunk::<MATERIAL_LEN>()?;
-        let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>()?;
+        let (nonce, encrypted) = rest.split_first_chunk::<NONCE_LEN>()?;
         Some(Self {
             key_id: std::str::from_utf8(id).ok()?,
             material_id: hex::encode(material),
             head: &bytes[..2 + id.len() + MATERIAL_LEN],
             nonce: *nonce,
-            sealed,
+            encrypted,
         })
     }
 
@@ -50,7 +50,7 @@ impl<'a> Blob<'a> {
         let material = key.material.iter().find(|material| material.id == self.material_id)?;
         let cipher = cipher(material)?;
         let aad = aad(self.head, context);
-        let payload = Payload { msg: self.sealed, aad: &aad };
+        let payload = Payload { msg: self.encrypted, aad: &aad };
         on_scrubbed_stack(|| cipher.decrypt(&self.nonce.into(), payload).ok().map(Zeroizing::new))
     }
 }
@@ -75,10 +75,10 @@ pub(super) fn seal(
     let mut nonce = [0; NONCE_LEN];
     getrandom::fill(&mut nonce).map_err(|_| broken("no randomness"))?;
     let payload = Payload { msg: plaintext, aad: &aad };
-    let sealed =
+    let encrypted =
         on_scrubbed_stack(|| cipher.encrypt(&nonce.into(), payload)).map_err(|_| broken("too long"))?;
     out.extend_from_slice(&nonce);
-    out.extend_from_slice(&sealed);
+    out.extend_from_slice(&encrypted);
     Ok(out)
 }
 

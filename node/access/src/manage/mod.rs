@@ -7,7 +7,8 @@
 //! - A caller changes a user or a role only if it may grant all that this has, before and after. Otherwise it could take
 //!   a greater role by setting a password.
 //! - The same holds for each user whose restrictions change with a role. Otherwise it could lock out a greater user.
-//! - A change that is refused has written nothing. One of several records that is interrupted is completed by repeating it.
+//! - A change that is refused has written nothing. One of several records that is interrupted is completed by retrying
+//!   it.
 //! - Control of the customer key is announced before it is given, in a record that outlives the user.
 
 mod check;

@@ -62,7 +62,7 @@ fn granted_databases<'a>(users: &'a Users, name: &UserName) -> BTreeSet<&'a str>
 /// and those that had no other rights.
 ///
 /// # Errors
-/// This member doesn't lead. Repeating it completes the work.
+/// This member doesn't lead. A retry completes the work.
 pub async fn forget_tenant(
     access: &Access,
     tenant: &TenantRecord,

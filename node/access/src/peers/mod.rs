@@ -108,7 +108,7 @@ async fn store(member: &Member, known: &KnownKeys) {
     }
 }
 
-/// Tells one peer what this member knows, whenever that changes.
+/// Sends one peer the keys that this member knows, whenever they change.
 async fn attend(access: Arc<Access>, (peer, address): (u64, String), mut known: watch::Receiver<KnownKeys>) {
     let mut warning = Warning { member: access.member.clone(), text: None };
     loop {

@@ -67,7 +67,7 @@ impl ManifestHead {
         }
     }
 
-    /// Reads it without a key, so that only a checksum vouches for it; `None` if the backup does not exist.
+    /// Reads it without a key, so that only a checksum confirms its integrity; `None` if the backup does not exist.
     ///
     /// # Errors
     /// The store fails, or the manifest is corrupted.

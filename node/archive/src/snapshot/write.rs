@@ -16,7 +16,7 @@ use crate::error::{ArchiveError, Result};
 use crate::in_flight::InFlight;
 use crate::object::{KeyId, Kind, ObjectWriter, random};
 
-/// A pack is closed at this size: large enough to hide the latency of a request, and small enough to repeat one.
+/// A pack is closed at this size: large enough to hide the latency of a request, and small enough to retry one.
 const PACK_BYTES: usize = 16 << 20;
 
 /// A list is closed at this size, which describes about a gibibyte.

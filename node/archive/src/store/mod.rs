@@ -44,7 +44,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// One that a retry doesn't mend.
+    /// An error that a retry doesn't fix.
     pub fn lasting(why: impl ToString) -> Self {
         Self { why: why.to_string(), transient: false, archived: false }
     }

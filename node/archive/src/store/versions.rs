@@ -32,7 +32,7 @@ impl Original {
         })
     }
 
-    /// The version on it if only its bytes can tell whether that is a copy. Different ETags don't: under SSE-KMS and
+    /// The version on it if only its bytes can show whether that is a copy. Different ETags don't: under SSE-KMS and
     /// for an upload in parts, they are no hash of the content (`Object`, S3 API Reference).
     pub(super) fn possible_copy(&self) -> Option<&Shown> {
         self.shown.as_ref().filter(|shown| self.may_be_hidden() && shown.size == self.size)

@@ -1,4 +1,4 @@
-//! A backup opens with its customer key, and with nothing else.
+//! A backup can be decrypted with its customer key, and with nothing else.
 
 use coffer_archive::{ArchiveError, Target};
 use coffer_keyring::kms::Region;

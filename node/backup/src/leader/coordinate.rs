@@ -1,4 +1,5 @@
-//! Orders jobs, gives them a chain and a member, and records their outcomes. Also tells all members how far the log is shipped.
+//! Orders jobs, gives them a chain and a member, and records their outcomes. Also reports to all members how far the
+//! log is shipped.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

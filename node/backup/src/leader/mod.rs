@@ -70,8 +70,8 @@ pub(crate) struct Leading {
 pub(crate) struct Shipped {
     pub(crate) index: u64,
     pub(crate) until_ms: i64,
-    /// The store has everything that was acknowledged before this moment. `until_ms` can't tell that: it never decreases, so it
-    /// stays in the future after a clock was ahead.
+    /// The store has everything that was acknowledged before this moment. `until_ms` can't show that: it never
+    /// decreases, so it stays in the future after a clock was ahead.
     complete_at: Option<Instant>,
     /// The first index of the newest segment.
     last_segment: u64,

@@ -1,4 +1,4 @@
-//! Tries each customer key that backups need, and has an alert open while one doesn't open them.
+//! Tries each customer key that backups need, and has an alert open while one doesn't decrypt them.
 //!
 //! Invariant: an outage of KMS or of the store neither raises an alert nor ends one.
 
@@ -41,7 +41,7 @@ struct Tried {
 }
 
 impl Tried {
-    /// A try has told nothing: a refusal stands, and a success no longer counts.
+    /// Records an inconclusive attempt: a refusal stands, and a success no longer counts.
     fn doubt(&mut self, why: impl ToString) {
         if self.refusals == 0 {
             self.check = found(CheckOutcome::Unknown, why);

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - No backup waits for this, so an outage of the standby key's service delays none.
 //! - The record names a standby key before the store does.
-//! - A chain that a former standby key opened gets no more backups, since copies of its head keep that wrap.
+//! - A chain that a former standby key could decrypt gets no more backups, since copies of its head keep that wrap.
 //! - The head that the record names is in the store: older ones are deleted only after it names the next.
 
 use std::collections::BTreeSet;

@@ -145,7 +145,7 @@ fn is_gone(backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Res
     Ok(!chain.cmk_arn.is_empty() || !place.store.has_objects(&place.name(""))?)
 }
 
-/// The keys that open chains only through heads that a rewrap could not delete.
+/// The keys that decrypt chains only through heads that a rewrap could not delete.
 fn rewrapped_keys(record: &BackupRecord, catalog: &Catalog) -> Vec<RewrappedKey> {
     let mut keys = BTreeMap::<_, RewrappedKey>::new();
     for chain in &record.chains {

@@ -28,7 +28,7 @@ use crate::calls::leading;
 use crate::error::{Result, refuse};
 use crate::record::{self, require_store};
 
-/// Orders a restore. Repeating an order that is not finished returns that one.
+/// Orders a restore. Retrying an order that is not finished returns that one.
 ///
 /// # Errors
 /// This member doesn't lead, backups are not set up, the request is invalid, or the tenant can't be restored in its state.

@@ -16,7 +16,8 @@ pub enum Group {
 }
 
 impl Group {
-    /// The path to the host of a client whose request is running. That request tells the tenant, and without a login the user.
+    /// The path to the host of a client whose request is running. That request determines the tenant, and without a
+    /// login the user.
     pub fn host_of(client: &Client) -> [Self; 3] {
         let consumer = Consumer::current();
         let user =
@@ -34,7 +35,7 @@ impl Group {
     }
 }
 
-/// A tree of groups whose leaves have entries, each with a weight and a number that tells its age.
+/// A tree of groups whose leaves have entries, each with a weight and a number that gives its age.
 pub struct Ledger<T> {
     total: usize,
     groups: HashMap<Group, Self>,

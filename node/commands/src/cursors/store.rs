@@ -21,7 +21,8 @@ use super::{Batches, Client, CursorLimits, Lease, Reader, StreamPlace};
 /// Cursors are looked through this often within the time that they may be idle.
 const LOOKS: u32 = 8;
 
-/// The shortest and the longest time between two looks. Who waits on a dropped database keeps its files and the keys that open them.
+/// The shortest and the longest time between two looks. Who waits on a dropped database keeps its files and the keys
+/// that decrypt them.
 const LOOK_BOUNDS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
 
 /// How long a cursor may be idle whose opener wants it not to end for that (`noCursorTimeout`): as long as MongoDB's sessions.
@@ -456,8 +457,8 @@ mod tests {
         assert!(matches!(open(&cursors, 1), Err(ServiceError::Overloaded { .. })), "it is being read");
         place.wait(0);
         let id = open(&cursors, 1).unwrap();
-        let reported = place.lost().await.to_string();
-        assert!(reported.contains("max_open_cursors"), "{reported}");
+        let message = place.lost().await.to_string();
+        assert!(message.contains("max_open_cursors"), "{message}");
         drop(place);
         assert!(is_open(&cursors, id));
         drop(cursors.lease(id, "shop.rows", &client(1)).unwrap());

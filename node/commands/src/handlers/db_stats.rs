@@ -8,7 +8,7 @@ use crate::call::Call;
 use crate::read::{applied_index, in_database, validate_names};
 use crate::reply::{Reply, count, scale};
 
-/// Tells how much a database holds. One that does not exist holds nothing, but can be a tenant's already.
+/// Reports how much a database holds. One that does not exist holds nothing, but can be a tenant's already.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     arguments.ignore(&["dbStats", "dbstats", "freeStorage"]);
     let scale = scale(&mut arguments)?;
@@ -17,14 +17,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let database = call.database.clone();
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
-    let reported = call.read("the database was measured", move |serving| {
+    let measured = call.read("the database was measured", move |serving| {
         let applied_index = applied_index(serving);
         let stats = in_database(serving, &database, "measure a database", |database| {
             serving.engine.statistics().database_stats(database, &cancel)
         })?;
         Ok((stats, serving.engine.tenants().record_of_name(&database), applied_index))
     });
-    let (stats, tenant, applied_index) = reported.await?;
+    let (stats, tenant, applied_index) = measured.await?;
     let size = |bytes: u64| count(bytes / scale);
     let disk = call.context.monitor.usage().totals;
     let mut reply = doc! {

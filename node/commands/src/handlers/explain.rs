@@ -16,7 +16,7 @@ use crate::read::in_database;
 use crate::reply::Reply;
 use crate::spec::Trait;
 
-/// Tells how a command would find its documents, and with `executionStats` what that took. Nothing is written.
+/// Reports how a command would find its documents, and with `executionStats` what that took. Nothing is written.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let verbosity = match arguments.text("verbosity")? {
         Some("queryPlanner") => Verbosity::QueryPlanner,

@@ -14,7 +14,7 @@ use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::reply::Reply;
 
-/// The fields of `hello` about logins. A speculative login that fails is left out: the driver repeats it, and gets the
+/// The fields of `hello` about logins. A speculative login that fails is left out: the driver retries it, and gets the
 /// error then.
 pub fn handshake(call: &Call, arguments: &mut Arguments<'_>) -> Document {
     let mut fields = Document::new();

@@ -28,7 +28,7 @@ pub fn in_database<T>(
     read(serving.engine.databases().id(name).unwrap_or(ADMIN)).map_err(|error| read_error(what, error))
 }
 
-/// What the caller of a read is told of `error`, which came when this member was to do `what`.
+/// The error that the caller of a read gets for `error`, which came when this member was to do `what`.
 pub fn read_error(what: &'static str, error: StorageError) -> ServiceError {
     match error {
         StorageError::DatabaseNotFound(_) => ServiceError::ReadNotConfirmed(

@@ -22,7 +22,7 @@ impl Transactions {
     /// Commits the transaction `id`, unless it has committed. Returns a log index that includes it.
     ///
     /// # Errors
-    /// `Transaction` if it has not committed and never will; after others, the caller repeats the commit.
+    /// `Transaction` if it has not committed and never will; after others, the caller retries the commit.
     pub async fn commit(
         &self,
         services: &Services,

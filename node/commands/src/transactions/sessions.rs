@@ -1,6 +1,6 @@
 //! The last transaction of each session in the present term.
 //!
-//! Invariant: one that has ended can be forgotten at any time, because its session's record tells whether it committed.
+//! Invariant: one that has ended can be forgotten at any time, because its session's record shows whether it committed.
 
 use std::collections::HashMap;
 use std::sync::Arc;

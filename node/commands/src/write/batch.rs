@@ -65,7 +65,8 @@ type CheckUpdate = fn(&UpdateDocuments) -> Result<(), DocumentError>;
 /// How an update is checked before it gets the number of a part; `is_followed`: statements run after it even if it fails.
 ///
 /// Released leaders refuse an upsert whose insert would fail, also if it matches, and give it no number. No feature version
-/// tells them from later ones, so where a retry at such a leader would shift the numbers of other statements, so does this.
+/// distinguishes them from later ones, so where a retry at such a leader would shift the numbers of other statements,
+/// so does this.
 fn check_of(write: &Write, is_followed: bool) -> CheckUpdate {
     if is_followed && write.commands.can_be_retried() { check_update_and_insert } else { check_update }
 }
@@ -440,7 +441,7 @@ fn following(
     Ok(matches!(&next, Statement::Insert(into, _) if into == collection).then_some(next))
 }
 
-/// Tells of each document of a run whether it was inserted; those behind one that ends an ordered batch had no turn.
+/// Records for each document of a run whether it was inserted; those behind one that ends an ordered batch had no turn.
 fn add_inserts(outcomes: &mut Vec<Outcome>, run: Range<usize>, errors: Vec<(usize, Refusal)>, ordered: bool) {
     let mut errors = errors.into_iter().peekable();
     for index in run {
@@ -456,7 +457,7 @@ fn add_inserts(outcomes: &mut Vec<Outcome>, run: Range<usize>, errors: Vec<(usiz
     }
 }
 
-/// Tells a statement that was refused from a call that has failed.
+/// Distinguishes a statement that was refused from a call that has failed.
 fn outcome(
     index: usize,
     result: Result<CommandResult, ServiceError>,

@@ -160,8 +160,8 @@ const DOMAIN: &[u8] = b"coffer generated _id v1";
 pub enum IdSource {
     /// ObjectIds as MongoDB's drivers make them: time, a number of this process, a counter.
     Fresh,
-    /// ObjectIds that a retry of the same call can tell again once it knows the time of the first try: the answer to a retry must name the documents
-    /// that the first try inserted.
+    /// ObjectIds that a retry of the same call can derive again once it knows the time of the first try: the answer to
+    /// a retry must name the documents that the first try inserted.
     Repeatable {
         /// Seconds since 1970.
         second: u32,

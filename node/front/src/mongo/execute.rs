@@ -1,10 +1,10 @@
 //! Runs a command so that a driver needs at most one retry for a change of leader.
 //!
 //! Raft refuses commands at moments when drivers have no better member to go to: while leadership is transferred, before
-//! a new term has begun, or when heartbeats are late. Such a command is repeated here until it succeeds or this member
+//! a new term has begun, or when heartbeats are late. Such a command is retried here until it succeeds or this member
 //! stops calling itself primary.
 //!
-//! Invariant: a command is repeated only if it has done nothing, or if its session makes it take effect once.
+//! Invariant: a command is retried only if it has done nothing, or if its session makes it take effect once.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use coffer_replica::{Deadline, LeaderHint, ServiceError, Uncertainty, interrupte
 use coffer_wire::Request;
 use tokio::time::{Instant, timeout};
 
-/// The pause between repetitions, unless the topology changes earlier.
+/// The pause between retries, unless the topology changes earlier.
 const PAUSE: Duration = Duration::from_millis(25);
 
-/// How long a command is repeated: several elections.
+/// How long a command is retried: several elections.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a former leader waits for the outcome of its writes. After a transfer, it learns it within milliseconds.

@@ -119,9 +119,9 @@ fn report(kind: AlertKind, transition: &Transition) {
             alert_raised(kind);
             let AlertRecord { id, kind, help_code, text, .. } = alert;
             if alert.critical {
-                tracing::error!(id, kind, help_code, text, "alert");
+                tracing::error!(id, kind, help_code, text, "alert raised");
             } else {
-                tracing::warn!(id, kind, help_code, text, "alert");
+                tracing::warn!(id, kind, help_code, text, "alert raised");
             }
         }
         Transition::Changed(AlertRecord { id, kind, help_code, text, .. }) => {

@@ -87,7 +87,7 @@ kinds! {
     BackupGap "backup_gap" true BackupGap;
     /// An object of a backup is missing or corrupted, or a test failed.
     BackupDamaged "backup_damaged" true BackupDamaged;
-    /// A customer key doesn't open the backups that need it; subject: its ARN.
+    /// A customer key doesn't decrypt the backups that need it; subject: its ARN.
     BackupKeyUnusable "backup_key_unusable" true BackupKeyUnusable;
     /// Another replica set with the same id writes to the store.
     BackupDiverged "backup_diverged" true BackupDiverged;

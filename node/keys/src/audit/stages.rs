@@ -16,7 +16,7 @@ use crate::cmk::KeyAccess;
 pub async fn begin(audit: &Audit, key: &Arc<KeyAccess>, dir: PathBuf) {
     let opened = audit.clone();
     if let Err(error) = tokio::task::spawn_blocking(move || opened.open(&dir)).await {
-        tracing::error!(%error, "opening the audit log");
+        tracing::error!(%error, "the task that opens the audit log failed");
     }
     key.observe(Arc::new(KeyNews::new(audit.clone(), key)));
     let version = env!("CARGO_PKG_VERSION").to_owned();
@@ -30,7 +30,7 @@ pub async fn listen(audit: &Audit, keyring: &Keyring) {
     audit.set_key(keyring.audit_key());
     // Events from before there was a listener are written immediately.
     if let Err(error) = tokio::task::spawn_blocking(move || keyring.set_audit(audit.sink())).await {
-        tracing::error!(%error, "listening to the keyring");
+        tracing::error!(%error, "failed to connect the keyring's events to the audit log");
     }
 }
 

@@ -78,7 +78,7 @@ impl KeyAccess {
         Ok(Self::with(config, member, kms))
     }
 
-    /// A member whose files are not sealed, and which knows no service.
+    /// A member whose files are not encrypted, and which knows no service.
     pub fn off() -> Arc<Self> {
         let config = EncryptionSection { enabled: false, ..EncryptionSection::default() };
         Self::with(&config, MemberId(0), Arc::new(AbsentKms("encryption is off".to_owned())))

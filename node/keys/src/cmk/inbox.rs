@@ -6,10 +6,10 @@ use coffer_keyring::kms::Region;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// How many are kept: peers repeat what matters, so the oldest may go.
+/// How many reports are kept. Peers send a report again while it holds, so the oldest may be dropped.
 const ROOM: usize = 64;
 
-/// Something that was said.
+/// A report by the member `by` that access to the key is denied in `region`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reported {
     pub by: u64,
@@ -27,20 +27,21 @@ pub struct Inbox {
 #[derive(Default)]
 struct Words {
     waiting: VecDeque<Reported>,
-    /// The last words, each said once; the oldest may go here too.
+    /// The latest report of each member and Region. The oldest may be dropped here too.
     said: VecDeque<Reported>,
 }
 
 impl Inbox {
-    /// Puts a word in. Whether that is news: a peer repeats what matters, and the log need not.
-    pub fn put(&self, reported: Reported) -> bool {
+    /// Queues a report. Returns whether it differs from that member's previous report for the Region, so that a report
+    /// that is sent again need not be logged again.
+    pub fn put(&self, report: Reported) -> bool {
         let mut state = self.state.lock();
-        let of_same = |known: &Reported| (known.by, &known.region) == (reported.by, &reported.region);
+        let of_same = |known: &Reported| (known.by, &known.region) == (report.by, &report.region);
         let before = state.said.iter().position(of_same).and_then(|at| state.said.remove(at));
-        let news = before.as_ref() != Some(&reported);
-        push(&mut state.said, reported.clone());
-        if !state.waiting.contains(&reported) {
-            push(&mut state.waiting, reported);
+        let news = before.as_ref() != Some(&report);
+        push(&mut state.said, report.clone());
+        if !state.waiting.contains(&report) {
+            push(&mut state.waiting, report);
             drop(state);
             self.came.notify_one();
         }
@@ -52,19 +53,19 @@ impl Inbox {
         loop {
             let came = self.came.notified();
             let waiting = self.state.lock().waiting.pop_front();
-            if let Some(reported) = waiting {
-                return reported;
+            if let Some(report) = waiting {
+                return report;
             }
             came.await;
         }
     }
 }
 
-fn push(words: &mut VecDeque<Reported>, reported: Reported) {
+fn push(words: &mut VecDeque<Reported>, report: Reported) {
     if words.len() == ROOM {
         words.pop_front();
     }
-    words.push_back(reported);
+    words.push_back(report);
 }
 
 #[cfg(test)]
@@ -74,13 +75,13 @@ mod tests {
     #[tokio::test]
     async fn words_come_out_in_order_and_once_and_never_grow_beyond_the_room() {
         let inbox = Inbox::default();
-        let reported = |by| Reported { by, region: Region::parse("eu-central-1").unwrap(), confirmed: true };
-        assert!(inbox.put(reported(1)));
-        assert!(!inbox.put(reported(1)));
-        assert!(inbox.put(reported(2)));
+        let report = |by| Reported { by, region: Region::parse("eu-central-1").unwrap(), confirmed: true };
+        assert!(inbox.put(report(1)));
+        assert!(!inbox.put(report(1)));
+        assert!(inbox.put(report(2)));
         assert_eq!((inbox.next().await.by, inbox.next().await.by), (1, 2));
         for by in 0..100 {
-            inbox.put(reported(by));
+            inbox.put(report(by));
         }
         for by in 36..100 {
             assert_eq!(inbox.next().await.by, by);
@@ -90,13 +91,13 @@ mod tests {
     #[tokio::test]
     async fn a_word_that_is_repeated_is_no_news_and_comes_out_all_the_same() {
         let inbox = Inbox::default();
-        let reported =
+        let report =
             |confirmed| Reported { by: 1, region: Region::parse("eu-central-1").unwrap(), confirmed };
         for confirmed in [false, true, false] {
-            assert!(inbox.put(reported(confirmed)));
-            assert_eq!(inbox.next().await, reported(confirmed));
-            assert!(!inbox.put(reported(confirmed)));
-            assert_eq!(inbox.next().await, reported(confirmed));
+            assert!(inbox.put(report(confirmed)));
+            assert_eq!(inbox.next().await, report(confirmed));
+            assert!(!inbox.put(report(confirmed)));
+            assert_eq!(inbox.next().await, report(confirmed));
         }
     }
 }

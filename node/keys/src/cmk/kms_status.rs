@@ -10,7 +10,7 @@ use super::KeyAccess;
 /// What is known of the customer's key, for status and metrics.
 #[derive(Clone, Debug)]
 pub struct KmsStatus {
-    /// Whether files are sealed at all.
+    /// Whether files are encrypted at all.
     pub enabled: bool,
     /// The service of the key, or `local`; `none` with encryption off.
     pub provider: &'static str,

@@ -1,4 +1,4 @@
-//! Tells the peers of denials that are facts of the key.
+//! Notifies the peers of denials that concern the key itself, and not just this member's access to it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,38 +11,38 @@ use tokio::time::{Instant, timeout};
 
 use crate::Keys;
 
-/// How long a peer may take to hear of it.
+/// How long a peer may take to answer a notification.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// How long a member that shuts down waits to tell its peers the reason: reachable peers answer within milliseconds,
+/// How long a member that shuts down waits to notify its peers of the reason: reachable peers answer within milliseconds,
 /// and unreachable ones must not keep it alive.
 const LAST_WORD: Duration = Duration::from_millis(500);
 
-/// Tells what is new at once, and what is not once in a while: a peer may have been away.
+/// Notifies the peers of new denials at once, and of unchanged ones periodically, because a peer may have been down.
 pub struct Notifier {
     keys: Arc<Keys>,
     every: Duration,
     last: Option<(Instant, Vec<DeniedFact>)>,
-    /// What is on its way.
-    telling: JoinSet<()>,
+    /// The notifications that are being sent.
+    in_flight: JoinSet<()>,
 }
 
 impl Notifier {
-    /// Tells the peers of the member with these keys, again after `every`.
+    /// Creates a notifier for the peers of the member with these `keys`. Unchanged denials are sent again after `every`.
     pub fn new(keys: Arc<Keys>, every: Duration) -> Self {
-        Self { keys, every, last: None, telling: JoinSet::new() }
+        Self { keys, every, last: None, in_flight: JoinSet::new() }
     }
 
-    /// Tells all peers, without waiting for them.
+    /// Notifies all peers of `facts`, unless the same facts were sent recently. Doesn't wait for the peers.
     pub fn notify(&mut self, key: &WatchedKey, facts: &[DeniedFact]) {
-        while self.telling.try_join_next().is_some() {}
+        while self.in_flight.try_join_next().is_some() {}
         if facts.is_empty() {
             self.last = None;
             return;
         }
-        let reported =
-            |(at, reported): &(Instant, Vec<DeniedFact>)| reported == facts && at.elapsed() < self.every;
-        if self.last.as_ref().is_some_and(reported) {
+        let is_recent_duplicate =
+            |(at, sent): &(Instant, Vec<DeniedFact>)| sent == facts && at.elapsed() < self.every;
+        if self.last.as_ref().is_some_and(is_recent_duplicate) {
             return;
         }
         self.last = Some((Instant::now(), facts.to_vec()));
@@ -56,26 +56,26 @@ impl Notifier {
                 confirmed: fact.confirmed,
             };
             for peer in self.keys.member.peers().into_keys() {
-                self.telling.spawn(notify_one_peer(self.keys.clone(), peer, message.clone()));
+                self.in_flight.spawn(notify_one_peer(self.keys.clone(), peer, message.clone()));
             }
         }
     }
 
-    /// Waits until the peers have heard the last word of a member that shuts down, for half a second at most.
+    /// Waits until the peers have received the last notifications of a member that shuts down, for half a second at most.
     pub async fn finish(mut self) {
-        let reported = async { while self.telling.join_next().await.is_some() {} };
-        if timeout(LAST_WORD, reported).await.is_err() {
-            tracing::info!("timed out while telling peers that access to the customer key is denied");
+        let all_sent = async { while self.in_flight.join_next().await.is_some() {} };
+        if timeout(LAST_WORD, all_sent).await.is_err() {
+            tracing::info!("timed out while notifying peers that access to the customer key is denied");
         }
     }
 }
 
 async fn notify_one_peer(keys: Arc<Keys>, peer: u64, message: pb::DeniedFact) {
-    let reported = match PeerCall::new(&keys.member, peer, LIMIT) {
+    let result = match PeerCall::new(&keys.member, peer, LIMIT) {
         Ok(mut call) => call.tell_denied(message).await,
         Err(error) => Err(error),
     };
-    if let Err(error) = reported {
-        tracing::info!(peer, %error, "can't tell a peer that access to the customer key is denied");
+    if let Err(error) = result {
+        tracing::info!(peer, %error, "can't notify a peer that access to the customer key is denied");
     }
 }

@@ -21,14 +21,14 @@ pub(super) fn probed(keys: &Keys, outcome: &ProbeOutcome, seen: &Observation) {
     let help = seen.help;
     match seen.verdict {
         Verdict::Accessible => tracing::debug!(%region, verdict, "the customer key is accessible"),
-        Verdict::NoVerdict => tracing::info!(%region, verdict, help, %error, "customer key"),
+        Verdict::NoVerdict => tracing::info!(%region, verdict, help, %error, "a probe of the customer key gave no verdict"),
         Verdict::Unreachable => {
-            tracing::warn!(%region, verdict, help, %error, "customer key; this member keeps serving");
+            tracing::warn!(%region, verdict, help, %error, "a probe of the customer key failed; this member keeps serving");
         }
         Verdict::Misconfigured => {
-            tracing::error!(%region, verdict, help, %error, "customer key; this member keeps serving");
+            tracing::error!(%region, verdict, help, %error, "a probe of the customer key found a configuration error; this member keeps serving");
         }
-        Verdict::Denied => tracing::error!(%region, verdict, help, %error, "customer key"),
+        Verdict::Denied => tracing::error!(%region, verdict, help, %error, "a probe of the customer key was denied"),
     }
     let known = keys.kms_status().regions;
     let before = known.iter().find(|known| known.region == region.as_str()).map(|known| known.verdict);

@@ -34,7 +34,7 @@ impl Provider {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct EncryptionSection {
-    /// Whether files are sealed. Off is for comparison only: everything is then readable on disk.
+    /// Whether files are encrypted. Off is for comparison only: everything is then readable on disk.
     pub enabled: bool,
     /// Whether the replica set may make this member store its data unencrypted.
     pub allow_off: bool,

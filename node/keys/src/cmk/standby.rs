@@ -35,7 +35,7 @@ pub(super) async fn probe_standby(keys: Arc<Keys>, mut wrap: WrapInfo) -> ProbeO
 
 async fn wrap_master(keys: &Keys, standby: &KeyName) -> Result<(), UnsealError> {
     let keyring = keyring(keys).await;
-    // Nothing new may open the data of a member whose key is being revoked.
+    // Nothing new may decrypt the data of a member whose key is being revoked.
     if keys.access.denial_pending() {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Which key opens what, from the replica set's records.
+//! Which key decrypts what, from the replica set's records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ fn of_records(
     list
 }
 
-/// Adds what standby keys open. `members`: the standby key that each encrypted one has reported; empty: none.
+/// Adds what standby keys decrypt. `members`: the standby key that each encrypted one has reported; empty: none.
 fn add_standbys(
     list: &mut KeyInventory,
     current: Option<&KeyName>,

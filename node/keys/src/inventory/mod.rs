@@ -1,4 +1,4 @@
-//! This member's list of every key that can open anything of the replica set.
+//! This member's list of every key that can decrypt anything of the replica set.
 //!
 //! ```text
 //! records ──► compile ──► list ◄── describe ◄── KMS

@@ -182,11 +182,11 @@ async fn order(
         settings: Some(situation.settings.clone()),
         work: Some(message(work)),
     };
-    tracing::info!(member = id, ?work, "telling a member to update its keys");
+    tracing::info!(member = id, ?work, "instructing a member to update its keys");
     let answer = if id == situation.leader {
         Ok(do_key_work(rotator, serving, order).await)
     } else {
-        notify(rotator, id, order).await
+        send_order(rotator, id, order).await
     };
     match answer {
         Ok(result) if result.accepted => {
@@ -206,7 +206,7 @@ fn refused(rotator: &Rotator, id: u64, text: String) {
     rotator.memory().refused(id, text, Instant::now());
 }
 
-async fn notify(
+async fn send_order(
     rotator: &Rotator,
     id: u64,
     order: pb::KeyWorkOrder,

@@ -14,7 +14,7 @@
 //! - The replicated records and the members' own keystores contain the whole state, so that the next leader can
 //!   continue.
 //! - At most one member works at a time.
-//! - Interrupted operations are resumed automatically: the leader repeats an order until the reports show its
+//! - Interrupted operations are resumed automatically: the leader resends an order until the reports show its
 //!   completion, and each member completes its own interrupted rotations.
 
 mod coordinator;

@@ -106,7 +106,7 @@ pub(super) async fn observe(
     Ok(Some(Observation { situation, term, targets: revision, reports, stored }))
 }
 
-/// A member forgets at a restart when it saw new key material, and KMS tells only when the key was created.
+/// A member forgets at a restart when it saw new key material, and KMS reports only when the key was created.
 fn restore_rotation(answer: &mut MemberKeysRecord, stored: &BTreeMap<u64, MemberKeysRecord>) {
     if let Some(before) =
         stored.get(&answer.member_id).filter(|before| is_same_key(&before.cmk_arn, &answer.cmk_arn))
@@ -178,7 +178,7 @@ async fn ask(
         match answer {
             Ok(answer) => Some((id, answer.keys?)),
             Err(error) => {
-                tracing::debug!(member = id, %error, "no report of keys");
+                tracing::debug!(member = id, %error, "can't get a member's report of its keys");
                 None
             }
         }

@@ -44,7 +44,7 @@ pub enum KeyRequest {
     },
     /// Encrypt or decrypt all data.
     Encryption {
-        /// Sealed or not.
+        /// Whether encryption is to be on.
         enabled: bool,
     },
 }

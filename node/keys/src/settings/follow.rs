@@ -138,7 +138,7 @@ async fn adopt(keys: &Keys, keyring: &Keyring, stored: Stored) -> Result<(), Ste
     }
     if before.version < record.version {
         let changed = difference(&before, &record);
-        tracing::info!(version = record.version, %changed, "the customer key settings");
+        tracing::info!(version = record.version, %changed, "applying new customer key settings");
         let detail = changed.to_string();
         let action = AuditAction::SettingsChanged { version: record.version, detail };
         keys.audit.record(AuditEvent::new(action).by("replica set"));

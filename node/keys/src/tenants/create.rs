@@ -92,7 +92,7 @@ impl NewTenant {
             return settled(keys, serving, &name, 0).await;
         }
         let taken = "a tenant of this name exists: choose another name, or use `coffer tenant set-key`";
-        // Without its names of databases: the audit log is not sealed.
+        // Without its names of databases: the audit log is not encrypted.
         let detail = match self.0.key.as_str() {
             "" => "created under a key that is not named yet".to_owned(),
             MANAGED_KEY => "created under a managed key".to_owned(),

@@ -3,8 +3,8 @@
 //! Invariants:
 //! - Each member decides for itself whether it keeps a tenant's key, by
 //!   [`TenantMachine`](coffer_verdict::TenantMachine). Every start begins without any.
-//! - The engine owns a tenant's state. Monitors tell the engine their verdicts, and the supervisor and all reports read the state
-//!   from there.
+//! - The engine owns a tenant's state. Monitors report their verdicts to the engine, and the supervisor and all reports
+//!   read the state from there.
 //! - A member has a tenant's key only while a task probes it. Each has its own task and login, so that no key service
 //!   delays another tenant.
 //! - A member that can't get a locked tenant's key out of its memory restarts.

@@ -41,7 +41,7 @@ pub(super) struct Monitor {
     tenant: Arc<AwakeTenant>,
     policy: Policy,
     machine: TenantMachine,
-    /// The stance after the previous probe, so that only changes are audited.
+    /// The access state after the previous probe, so that only changes are audited.
     last_access_state: Option<TenantAccessState>,
     /// With the revision of the record that it was set up for.
     service: Option<(u64, TenantService)>,
@@ -234,7 +234,7 @@ impl Monitor {
         });
     }
 
-    /// Records a change of the stance.
+    /// Records a change of the tenant's access state.
     fn audit(&self, tenant: &str, access_state: TenantAccessState, problem: &str) {
         // The alert remembers a revocation while the tenant is idle.
         let was_revoked = self.keys.tenants.alerts.lock().has(AlertKind::TenantRevoked, self.tenant.id);
@@ -248,7 +248,7 @@ impl Monitor {
             TenantAccessState::Revoked => format!("{TENANT_REVOKED}: {problem}"),
             TenantAccessState::Unavailable => format!("locked, because its key can't be reached: {problem}"),
         };
-        tracing::info!(tenant, detail, "a tenant's key");
+        tracing::info!(tenant, detail, "access to a tenant's key has changed");
         // Otherwise every start would write a line for each tenant.
         if before.is_some() || access_state != TenantAccessState::Granted {
             store::audit(&self.keys, tenant, detail);
@@ -312,7 +312,7 @@ impl Monitor {
     }
 }
 
-/// What applications are told. It has the service's code, but not its text, which can name accounts and hosts.
+/// The error that applications get. It has the service's code, but not its text, which can name accounts and hosts.
 fn refusal(tenant: &str, access_state: TenantAccessState, service_code: &str) -> DocumentError {
     let (code, what, until) = match access_state {
         TenantAccessState::Revoked => {

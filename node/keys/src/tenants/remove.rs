@@ -16,13 +16,13 @@ use super::calls::find_listed;
 use super::store;
 use crate::Keys;
 
-/// How long drivers may repeat a write: as long as a session lasts.
+/// How long drivers may retry a write: as long as a session lasts.
 const RETRIES_MS: i64 = 31 * 60 * 1000;
 
 /// How long a removal waits for the databases of an idle tenant to open.
 const OPENING_WAIT: Duration = Duration::from_secs(3);
 
-/// Removes a tenant. Repeating it completes one that was interrupted.
+/// Removes a tenant. A retry completes a removal that was interrupted.
 ///
 /// # Errors
 /// This member doesn't lead, or the tenant has databases that are not to be dropped.
@@ -61,7 +61,7 @@ pub async fn remove(
 /// conversion. Returns its record, and the names of the dropped databases.
 ///
 /// # Errors
-/// This member doesn't lead, or the tenant was locked meanwhile. Repeating it drops the rest.
+/// This member doesn't lead, or the tenant was locked meanwhile. A retry drops the rest.
 pub async fn drop_databases(
     serving: &Serving,
     tenant: &TenantRecord,
@@ -71,7 +71,7 @@ pub async fn drop_databases(
     for (name, _) in store::databases(serving, tenant) {
         tenants.await_opening(&name, until).await;
     }
-    // A locked database can't tell which writes it has. Their retries must find no new one of its name.
+    // A locked database can't report which writes it has. Their retries must find no new one of its name.
     let even_if_locked = tenants.status(TenantId(tenant.id)).locked > 0;
     let close = |tenant: &mut TenantRecord| {
         tenant.is_removed = true;

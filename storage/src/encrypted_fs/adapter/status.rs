@@ -62,7 +62,7 @@ pub(super) unsafe fn run<T: Default>(status: *mut Status, call: impl FnOnce() ->
         Ok(Ok(value)) => return value,
         Ok(Err(error)) => (code(&error), error.to_string()),
         // Its message went to the panic hook, and isn't repeated to RocksDB.
-        Err(_) => (Code::IoError, "a panic in the sealed file system".to_owned()),
+        Err(_) => (Code::IoError, "a panic in the encrypted file system".to_owned()),
     };
     // SAFETY: guaranteed by the caller.
     let status = unsafe { &mut *status };

@@ -67,7 +67,7 @@ impl Segment {
             let unlocked = FileSystem::unlock(keys, &*file, &path)?;
             return Ok(unlocked.map(|(_, cipher)| Self { file, cipher: Some(cipher), path }));
         }
-        FileSystem::refuse_sealed(&*file, &path)?;
+        FileSystem::refuse_encrypted(&*file, &path)?;
         let mut header = [0; HEADER_LEN];
         let read = read_full(&*file, &mut header, 0).map_err(|e| EncryptedFsError::io("read", &path, e))?;
         if read == HEADER_LEN && header == plain_header() {

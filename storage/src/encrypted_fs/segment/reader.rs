@@ -1,4 +1,4 @@
-//! Reads the records of a segment, and tells a torn tail from corruption as [`super::super::stream_reader`] does.
+//! Reads the records of a segment, and distinguishes a torn tail from corruption as [`super::super::stream_reader`] does.
 
 use std::sync::Arc;
 

@@ -26,7 +26,7 @@ use crate::{
 /// # Errors
 /// The disk fails.
 pub fn records_events(state: &State, command: &Command) -> Result<bool, StorageError> {
-    // Commands have a lower version while a new member has not told its own, and streams must not end for that. No
+    // Commands have a lower version while a new member has not reported its own, and streams must not end for that. No
     // member without events can have got past those that are there.
     Ok(!command.skips_events
         && (Features::of(command.feature).has(Feature::Streams) || state.get(Key::EVENT_LOG)?.is_some()))

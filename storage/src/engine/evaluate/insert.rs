@@ -50,7 +50,7 @@ pub fn insert(
         if result.failures.is_empty() {
             return Ok(result);
         }
-        // Failures are told by the order of the call, and can end it.
+        // Failures are reported in the order of the call, and can end it.
         evaluation.revert();
     }
     insert_in_order(evaluation, record, &catalog, action)
@@ -70,7 +70,7 @@ fn insert_in_order(
             .iter()
             .for_each(|bytes| tracing::info!(document = ?decode_document(bytes), "inserting"));
     }
-    let mut reported = 0;
+    let mut error_bytes = 0;
     let mut writer = Writer::new(evaluation, record, action.bypass_validation);
     let in_bulk = writer.insert_bulk(&action.documents)?;
     result.inserted = in_bulk as u64;
@@ -83,8 +83,8 @@ fn insert_in_order(
             Ok(()) => result.inserted += 1,
             Err(error) => {
                 let mut error = command_error(error);
-                reported += error.message.len() + error.details.len();
-                if reported > MAX_WRITE_ERROR_BYTES {
+                error_bytes += error.message.len() + error.details.len();
+                if error_bytes > MAX_WRITE_ERROR_BYTES {
                     (error.message, error.details) = Default::default();
                 }
                 result.failures.push(DocumentFailure { index, error: Some(error) });

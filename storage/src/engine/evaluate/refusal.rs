@@ -48,8 +48,8 @@ pub fn duplicate(index: &IndexSpec, key: &[u8], document: Option<&Document>) -> 
         Some(document) if !index.collation().is_simple() => index.values_with_key(document, key),
         _ => index.key_values(key),
     };
-    let reported = doc! {"keyPattern": index.key_pattern().clone(), "keyValue": values.unwrap_or_default()};
-    DocumentError::new(ErrorCode::DuplicateKey, message).with_details(to_bytes(&reported).unwrap_or_default())
+    let details = doc! {"keyPattern": index.key_pattern().clone(), "keyValue": values.unwrap_or_default()};
+    DocumentError::new(ErrorCode::DuplicateKey, message).with_details(to_bytes(&details).unwrap_or_default())
 }
 
 /// The error of a transaction that has lost, because of `why`.

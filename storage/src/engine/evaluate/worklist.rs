@@ -114,7 +114,7 @@ impl Worklist {
 }
 
 impl Listing {
-    /// Whether it tells what follows the record key `from` in the collection `owner`.
+    /// Whether the listing covers what follows the record key `from` in the collection `owner`.
     pub fn covers(&self, owner: (u64, u32), from: &[u8]) -> bool {
         self.owner == owner && (self.tests_all || self.keys.covers(from))
     }

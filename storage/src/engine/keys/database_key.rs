@@ -10,7 +10,7 @@ use rocksdb::WriteOptions;
 
 use super::{DatabaseKeyProgress, StorageKeys};
 use crate::{
-    encrypted_fs::{EncryptedFile, sealed_files},
+    encrypted_fs::{EncryptedFile, encrypted_files},
     engine::databases::DatabaseSlot,
     error::StorageError,
     instance::{
@@ -203,7 +203,7 @@ impl StorageKeys {
 
     fn files_of(&self, id: DatabaseId) -> Result<Vec<EncryptedFile>, StorageError> {
         let dir = self.databases.dir(id);
-        let list = || sealed_files(&**self.databases.opener().disk(), &dir);
+        let list = || encrypted_files(&**self.databases.opener().disk(), &dir);
         // A read of a header can overlap with the write that adds the checksum to it.
         Ok(list().or_else(|error| if error.is_corruption() { list() } else { Err(error) })?)
     }

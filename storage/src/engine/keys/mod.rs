@@ -16,7 +16,7 @@ pub use self::{
 };
 use super::{databases::Databases, snapshot_traffic::StagingPlace};
 
-/// Rotates and destroys the keys under which this member's files are sealed.
+/// Rotates and destroys the keys under which this member's files are encrypted.
 pub struct StorageKeys {
     databases: Arc<Databases>,
     staging: StagingPlace,

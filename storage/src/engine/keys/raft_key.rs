@@ -4,7 +4,7 @@ use coffer_keyring::{KeyOwner, KeyVersion};
 
 use super::{DropState, StorageKeys, database_key::old_files};
 use crate::{
-    encrypted_fs::sealed_files,
+    encrypted_fs::encrypted_files,
     engine::records::{ADMIN, last_drop},
     error::StorageError,
 };
@@ -123,6 +123,6 @@ impl StorageKeys {
             return Ok(false);
         }
         let dir = self.databases.options().raft_dir(self.databases.keyring().raft_generation());
-        Ok(!old_files(&sealed_files(&**self.databases.opener().disk(), &dir)?, version).is_empty())
+        Ok(!old_files(&encrypted_files(&**self.databases.opener().disk(), &dir)?, version).is_empty())
     }
 }

@@ -62,7 +62,7 @@ impl Catalogs {
         for (name, id) in names {
             // Databases dropped in the meantime are omitted.
             let Ok(slot) = self.databases.map().get(id) else { continue };
-            let reported = match slot.instance_beyond_note() {
+            let stats = match slot.instance_beyond_note() {
                 // Don't open or read thousands of databases for a list. Compactions change an open one's size without a write.
                 None => {
                     let mut noted = slot.note().closed_stats.unwrap_or_default();
@@ -78,9 +78,9 @@ impl Catalogs {
             databases.push(DatabaseSummary {
                 id,
                 name,
-                collections: reported.collections,
-                documents: reported.documents,
-                size_on_disk: reported.size_on_disk,
+                collections: stats.collections,
+                documents: stats.documents,
+                size_on_disk: stats.size_on_disk,
                 // An idle tenant's database opens for the next request, and its numbers are current.
                 is_locked: slot.is_refused() || (slot.is_locked() && slot.has_work()),
             });

@@ -43,7 +43,7 @@ pub enum Added {
     Yes,
     /// Nothing: the entry has no room for it.
     TooLarge,
-    /// Nothing: it repeats a pending write, whose log index is not known yet.
+    /// Nothing: the command is a retry of a pending write, whose log index is not known yet.
     Repeated,
     /// Nothing: its search continues at this position.
     Unfinished(Bytes),

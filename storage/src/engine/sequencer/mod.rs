@@ -264,7 +264,7 @@ impl Sequencer {
         manager: &TransactionManager,
         request: &Request,
     ) -> Result<Step, StorageError> {
-        // It was made before the upgrade that tenants need was complete, and its client repeats it.
+        // It was made before the upgrade that tenants need was complete, and its client retries it.
         if !Features::of(request.commands[0].feature).has(Feature::Tenants) {
             return Ok(Step::TermEnded);
         }

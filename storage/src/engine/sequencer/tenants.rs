@@ -22,7 +22,8 @@ pub fn writable_state(databases: &Databases, id: DatabaseId) -> Result<State, St
     Ok(state)
 }
 
-/// Seals an entry with the effects on `state`, if that is a tenant's. `time_ms` is the newest log time of its commands.
+/// Encrypts an entry with the effects on `state`, if that is a tenant's. `time_ms` is the newest log time of its
+/// commands.
 ///
 /// # Errors
 /// The system has no random data.

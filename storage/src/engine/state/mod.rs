@@ -369,7 +369,7 @@ impl State {
         self.get(&Key::session(id))?.map(|bytes| self.instance.decode_session(&bytes)).transpose()
     }
 
-    /// Decodes one of its records, whose version `format` tells.
+    /// Decodes one of its records, whose version `format` returns.
     ///
     /// # Errors
     /// It is unreadable.

@@ -1,4 +1,5 @@
-//! Tells which of many sorted keys exist, for a fraction of the cost of their lookups while few others lie between them.
+//! Determines which of many sorted keys exist, for a fraction of the cost of their lookups while few others lie between
+//! them.
 
 use super::State;
 use crate::error::StorageError;

@@ -14,7 +14,7 @@ use crate::error::StorageError;
 /// Fewer morsels are not worth a thread.
 const MIN_MORSELS: u64 = 3;
 
-/// Many times what it takes to open an iterator. The size of a document doesn't tell how much of it is read.
+/// Many times what it takes to open an iterator. The size of a document doesn't show how much of it is read.
 const MORSEL_TIME: Duration = Duration::from_micros(120);
 
 impl ParallelScan<'_> {

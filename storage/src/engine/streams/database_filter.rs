@@ -1,4 +1,4 @@
-//! Tells from the first `$match` stages of a stream which databases can have no event for it.
+//! Determines from the first `$match` stages of a stream which databases can have no event for it.
 //!
 //! A stream doesn't open these, so it outlives their drops and the trimming of their events.
 

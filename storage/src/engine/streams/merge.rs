@@ -213,7 +213,7 @@ impl<'a> Covered<'a> {
             ..Event::default()
         };
         match (self.watched, &seen) {
-            // It may not have existed, which only its shredded database could tell.
+            // It may not have existed, which only its shredded database could show.
             (Watched::Collection(_, name), None) => {
                 add(0, drop_of(&CollectionRecord { name: name.clone(), ..CollectionRecord::default() }))
             }

@@ -1,8 +1,8 @@
 //! Change streams, and tailable cursors on capped collections.
 //!
 //! An evaluation says which events a write has. Apply stores them with its changes, in the same database and the same
-//! batch. So they are sealed, rotated, shredded, backed up and sent in snapshots as its documents are, and every member
-//! has the same ones under the same log indexes. That a database was dropped is an event of the admin database.
+//! batch. So they are encrypted, rotated, shredded, backed up and sent in snapshots as its documents are, and every
+//! member has the same ones under the same log indexes. That a database was dropped is an event of the admin database.
 //!
 //! Invariants:
 //! - A reader never passes a position behind which events are missing: trimmed, dropped, or not recorded.
@@ -12,7 +12,7 @@
 //! | --- | --- |
 //! | `retention` | which events are trimmed |
 //! | `token` | the name of a position for clients |
-//! | `signals` | tells readers whether anything has changed for them |
+//! | `signals` | notifies readers when something has changed for them |
 //! | `merge` | the events of several databases, in order |
 //! | `namespaces`, `database_filter` | what a stream over the whole set may show, and which databases it wants |
 //! | `start` | where a stream begins |
@@ -80,7 +80,7 @@ impl Streams {
 
 /// A reader that has no end of its own: it waits for what is written next.
 pub trait Tail: Send {
-    /// Its position, and what tells whether there is more.
+    /// The watcher that has the tail's position, and signals whether there is more to read.
     fn watcher(&mut self) -> &mut Watcher;
 
     /// What follows its position. It can be nothing although there is more, if much was filtered out. Blocks.

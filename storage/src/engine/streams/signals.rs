@@ -1,4 +1,4 @@
-//! Tells readers whether anything has changed for them. A write wakes only those that watch its collection, and the
+//! Notifies readers when something has changed for them. A write wakes only those that watch its collection, and the
 //! others move on without reading anything.
 //!
 //! Invariant: an entry is announced before it is published. So a signal that is not ahead of a reader proves that no

@@ -52,10 +52,10 @@ impl Tenants {
         Self { databases, system, applier, keys, transactions }
     }
 
-    /// Takes a tenant's key, or its newer versions. `sealing` is the one to seal with. Returns false, and takes nothing,
-    /// with encryption off, and until the key that it gave up has left its memory.
+    /// Takes a tenant's key, or its newer versions. `sealing` is the version to encrypt with. Returns false, and takes
+    /// nothing, with encryption off, and until the key that it gave up has left its memory.
     pub fn take_key(&self, key: TenantKey, sealing: u32) -> bool {
-        assert!((1..=key.version()).contains(&sealing), "it has the version that it seals with");
+        assert!((1..=key.version()).contains(&sealing), "the key lacks the version to encrypt with");
         let key_state = self.databases.key_state(key.tenant());
         let before = key_state.state_and_version();
         match key_state.key() {
@@ -145,7 +145,7 @@ impl Tenants {
         Ok(())
     }
 
-    /// Unlocks what it can of a tenant whose key this member has: [`Tenants::status`] tells the rest. Blocks.
+    /// Unlocks what it can of a tenant whose key this member has: [`Tenants::status`] reports what stays locked. Blocks.
     pub fn unlock(&self, tenant: TenantId) {
         let key_state = self.databases.key_state(tenant);
         let _turn = key_state.turn();

@@ -58,7 +58,8 @@ impl Locks {
         }
     }
 
-    /// Releases the locks of `holder`, and queues it for the taken `key`. The receiver tells when it has that.
+    /// Releases the locks of `holder`, and queues it for the taken `key`. The receiver is notified when `holder` has
+    /// the lock.
     pub fn queue(&mut self, key: &Bytes, holder: HolderId) -> oneshot::Receiver<()> {
         self.release(holder, |_| true);
         let (sender, receiver) = oneshot::channel();
@@ -101,10 +102,10 @@ mod tests {
     fn a_lock_goes_to_the_first_who_still_waits() {
         let mut locks = Locks::default();
         let keys = [Bytes::from_static(b"a"), Bytes::from_static(b"b")];
-        let [owner, short_timeout, gone, next, last] = [(); 5].map(|()| locks.add_holder());
+        let [owner, timed_out, gone, next, last] = [(); 5].map(|()| locks.add_holder());
         locks.take(&keys[..1], owner);
         locks.take(&keys[1..], next);
-        drop(locks.queue(&keys[0], short_timeout));
+        drop(locks.queue(&keys[0], timed_out));
         let [_gone, mut granted, mut later] = [gone, next, last].map(|holder| locks.queue(&keys[0], holder));
         assert!(locks.first_taken(&keys[1..], None).is_none(), "who waits holds nothing");
         locks.remove_holder(gone);

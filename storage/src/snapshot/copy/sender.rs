@@ -62,7 +62,7 @@ pub struct CopySender {
     through: u64,
     /// The database whose chunks are being sent.
     current: Option<Transfer>,
-    /// The export from which the receiver would continue after an interruption.
+    /// The source snapshot from which the receiver would continue after an interruption.
     saved_source_snapshot: Option<SourceSnapshotName>,
     last_save: LastSave,
     /// The size of this member's files of all databases, and of those whose transfer has not begun.
@@ -76,7 +76,8 @@ struct Transfer {
     source: Source,
     /// The key at which the next chunk begins.
     next: Bytes,
-    /// About how large its export is, and how much of that was sent. The database's later writes are sent as sections.
+    /// About how large its source snapshot is, and how much of that was sent. The database's later writes are sent as
+    /// sections.
     export_bytes: u64,
     file_bytes: u64,
     began: Instant,
@@ -201,8 +202,8 @@ impl CopySender {
         Ok(sender)
     }
 
-    /// Continues a half-sent database, which has got `later_bytes` of writes since its export. Returns false if that export was this
-    /// member's, and is lost.
+    /// Continues a half-sent database, which has got `later_bytes` of writes since its source snapshot. Returns false
+    /// if that source snapshot was this member's, and is lost.
     fn resume(&mut self, database: DatabaseId, partial: &PartialCopy, later_bytes: u64) -> bool {
         let databases = self.engine.databases();
         let name = SourceSnapshotName { receiver: self.receiver, database, id: partial.export_id };
@@ -316,7 +317,8 @@ impl CopySender {
             Err(StorageError::Cancelled) => return Err(StorageError::Cancelled),
             Err(_) if databases.is_closed() => return Err(StorageError::Closed),
             Err(error) => {
-                // A drop deletes an export, and a rotation destroys its keys. Anything else is a fault of this member's disk.
+                // A drop deletes a source snapshot, and a rotation destroys its keys. Anything else is a fault of this
+                // member's disk.
                 let is_explained = is_resumed
                     || matches!(error, StorageError::Busy(_) | StorageError::DatabaseNotFound(_))
                     || keys() != keys_before
@@ -531,7 +533,8 @@ impl CopySender {
             .map_or(0, |transfer| transfer.export_bytes.saturating_sub(transfer.file_bytes));
         let copied = self.total_bytes.saturating_sub(self.waiting_bytes + rest_of_current);
         self.engine.copies().note_bytes(self.receiver, copied, self.total_bytes);
-        // After an interruption, the export's size is estimated too low if the later writes have replaced documents.
+        // After an interruption, the source snapshot's size is estimated too low if the later writes have replaced
+        // documents.
         if self.current.as_ref().is_some_and(|transfer| transfer.file_bytes > transfer.export_bytes) {
             self.engine.copies().note_progress(self.receiver);
         }

@@ -1,7 +1,7 @@
 //! One database as it was at one moment, from which a copy reads its chunks.
 //!
-//! An export is a directory of hard links, so it outlives its process. A copy can therefore continue in the middle of a large
-//! database, also after the leader has restarted.
+//! A source snapshot is a directory of hard links, so it outlives its process. A copy can therefore continue in the
+//! middle of a large database, also after the leader has restarted.
 
 use std::{
     path::{Path, PathBuf},
@@ -25,10 +25,10 @@ use crate::{
     snapshot::{entries, images},
 };
 
-/// The size of the chunks in one answer to another leader. The export is opened for each answer.
+/// The size of the chunks in one answer to another leader. The source snapshot is opened for each answer.
 const ANSWER_BYTES: usize = 4 << 20;
 
-/// An open export. Dropping it leaves its files.
+/// An open source snapshot. Dropping it leaves its files.
 pub(super) struct SourceSnapshot {
     dir: PathBuf,
     content: Content,
@@ -43,7 +43,8 @@ enum Content {
 }
 
 impl SourceSnapshot {
-    /// Exports a database as it is now. Returns the step that announces it too. Blocks, as all methods do.
+    /// Takes a source snapshot of a database as it is now. Returns the step that announces it too. Blocks, as all
+    /// methods do.
     ///
     /// # Errors
     /// `DatabaseNotFound`; `Busy` while it is being repaired; the disk fails.
@@ -87,7 +88,7 @@ impl SourceSnapshot {
         Ok((source_snapshot, CopyBegin { database: Some(database), ..begin }))
     }
 
-    /// Pins the admin database. It is small and comes last, so its export needs no files.
+    /// Pins the admin database. It is small and comes last, so its source snapshot needs no files.
     ///
     /// # Errors
     /// The engine is closing.
@@ -102,7 +103,7 @@ impl SourceSnapshot {
         Ok((source_snapshot, CopyBegin { database: Some(database), ..CopyBegin::default() }))
     }
 
-    /// Opens an export that was made durable earlier.
+    /// Opens a source snapshot that was made durable earlier.
     ///
     /// # Errors
     /// It was deleted, its database was dropped or converted, or the keys of its files were destroyed.
@@ -134,7 +135,7 @@ impl SourceSnapshot {
     /// Reads the chunk that begins at the key `from`.
     ///
     /// # Errors
-    /// `Busy` if a file of an image is damaged, which starts its repair; the export was deleted; the disk fails.
+    /// `Busy` if a file of an image is damaged, which starts its repair; the source snapshot was deleted; the disk fails.
     pub fn read(&self, from: &[u8]) -> Result<CopyChunk, StorageError> {
         let mut packed = Vec::with_capacity(self.chunk_bytes + self.chunk_bytes / 4);
         // Returns whether the chunk has room for more.
@@ -174,11 +175,11 @@ impl SourceSnapshot {
     }
 }
 
-/// Reads the next chunks of an export that this member made while it led, for the leader that continues the copy. Returns none
-/// if the export is lost, so that the leader sends its own copy of the database. Blocks.
+/// Reads the next chunks of a source snapshot that this member made while it led, for the leader that continues the
+/// copy. Returns none if the source snapshot is lost, so that the leader sends its own copy of the database. Blocks.
 ///
 /// # Errors
-/// `Closed`: this member is stopping, and will have the export again after its start.
+/// `Closed`: this member is stopping, and will have the source snapshot again after its start.
 pub fn read_export(engine: &Engine, request: &ReadExportRequest) -> Result<Vec<CopyChunk>, StorageError> {
     let databases = engine.databases();
     let read = || {
@@ -199,12 +200,12 @@ pub fn read_export(engine: &Engine, request: &ReadExportRequest) -> Result<Vec<C
         Ok::<_, StorageError>(chunks)
     };
     read().or_else(|error| {
-        tracing::debug!(%error, "an export can't be read");
+        tracing::debug!(%error, "a source snapshot can't be read");
         if databases.is_closed() { Err(StorageError::Closed) } else { Ok(Vec::new()) }
     })
 }
 
-/// How far these records are. Writes go on while files are linked, so only the records themselves can tell.
+/// How far these records are. Writes go on while files are linked, so only the records themselves show their position.
 fn note(id: DatabaseId, records: &Pinned, dir: &Path) -> Result<CheckpointDatabase, StorageError> {
     let decode =
         |bytes: Vec<u8>| wire::decode("applied record", &bytes, |record: &AppliedRecord| record.format);

@@ -24,7 +24,7 @@ fn explain(reads: &Reads, operation: &Operation) -> Document {
 }
 
 /// The stages, and the numbers of returned documents, examined keys and examined documents.
-fn reported(explained: &Document) -> (String, i64, i64, i64) {
+fn summarize(explained: &Document) -> (String, i64, i64, i64) {
     let plan = explained.get_document("queryPlanner").unwrap().get_document("winningPlan").unwrap();
     let stats = explained.get_document("executionStats").unwrap();
     assert!(stats.get_i64("executionTimeMillis").is_ok() && stats.get_document("executionStages").is_ok());
@@ -71,7 +71,7 @@ fn indexes_are_used_and_no_more_is_read_than_needed() {
     ];
     for (number, (operation, plan, returned, keys, documents)) in cases.iter().enumerate() {
         let explained = explain(&reads, operation);
-        let (stages, found, examined, read) = reported(&explained);
+        let (stages, found, examined, read) = summarize(&explained);
         let matches =
             stages.starts_with(plan) && (found, read) == (*returned, *documents) && examined <= *keys;
         assert!(matches, "case {number}: {plan}, {returned}, {keys}, {documents}: {explained}");
@@ -90,7 +90,7 @@ fn a_find_among_growing_collections_reads_as_much() {
         let numbers = [doc! {"a": 500}, doc! {"a": {"$gte": 10, "$lt": 20}}, doc! {"b": 1, "c": {"$lt": 40}}]
             .map(|filter| {
                 let (_, found, keys, documents) =
-                    reported(&explain(&reads, &Operation::Find(FindQuery { filter, ..reads.query("c") })));
+                    summarize(&explain(&reads, &Operation::Find(FindQuery { filter, ..reads.query("c") })));
                 (found, keys, documents)
             });
         seen.push(numbers);
@@ -106,11 +106,11 @@ fn pipelines_show_what_is_left_to_them() {
         explain(&reads, &Operation::Aggregate(AggregateQuery::new(DatabaseId(reads.db), "c", pipeline)))
     };
     let whole = explain(vec![doc! {"$match": {"a": 7}}, doc! {"$sort": {"b": 1}}]);
-    assert_eq!(reported(&whole), ("FETCH IXSCAN".to_owned(), 10, 10, 10));
+    assert_eq!(summarize(&whole), ("FETCH IXSCAN".to_owned(), 10, 10, 10));
     let grouped = explain(vec![doc! {"$match": {"a": 7}}, doc! {"$group": {"_id": "$b", "n": {"$sum": 1}}}]);
     let stages = grouped.get_array("stages").unwrap();
     let cursor = stages[0].as_document().unwrap().get_document("$cursor").unwrap();
-    assert_eq!(reported(cursor), ("IXSCAN".to_owned(), 10, 10, 0), "the index has all that is needed");
+    assert_eq!(summarize(cursor), ("IXSCAN".to_owned(), 10, 10, 0), "the index has all that is needed");
     let group = stages[1].as_document().unwrap();
     assert!(group.contains_key("$group") && group.get_i64("nReturned").unwrap() == 10, "{grouped}");
 }
@@ -132,7 +132,7 @@ fn writes_are_explained_and_write_nothing() {
         "{updated}"
     );
     let deleted = explain(Action::Delete(delete(reads.db, "c", doc! {"c": 7})));
-    assert_eq!(reported(&deleted), ("DELETE FETCH IXSCAN".to_owned(), 0, 1, 1));
+    assert_eq!(summarize(&deleted), ("DELETE FETCH IXSCAN".to_owned(), 0, 1, 1));
     assert_eq!(reads.node.engine.queries().count(reads.query("c")).unwrap().0, 1000);
     assert_eq!(
         reads.node.engine.queries().count(FindQuery { filter: doc! {"b": 9}, ..reads.query("c") }).unwrap().0,

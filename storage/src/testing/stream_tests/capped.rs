@@ -6,7 +6,7 @@ use coffer_proto::internal::v1::{
     Cap, CollectionOptions, CreateCollection, DropCollection, ModifyCollection, command::Action,
 };
 
-use super::{Member, collection, from_the_start, reported};
+use super::{Member, collection, from_the_start, summarize};
 use crate::{
     FindQuery, TailableCursor,
     testing::commands::{create_indexes, delete, find, update},
@@ -49,7 +49,7 @@ fn each_insert_evicts_the_oldest_documents_with_their_index_entries() {
     member.insert(a, "c", [4, 3, 5, 4]);
     assert_eq!(stored(&member), [5, 4]);
     assert_eq!(
-        reported(&member.events(collection(), from_the_start()).unwrap()),
+        summarize(&member.events(collection(), from_the_start()).unwrap()),
         "insert 5, insert 4, insert 3, delete 5, insert 5, delete 4, insert 4, delete 3"
     );
 }

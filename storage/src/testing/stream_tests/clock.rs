@@ -59,11 +59,11 @@ fn a_start_that_this_member_has_not_reached_stays_in_its_tokens() {
     let mut stream =
         member.watch(collection(), Start::At(Timestamp { time: NOON + 2, increment: now.increment + 3 }));
     member.insert_at(NOON + 1, 2);
-    assert_eq!(reported(&member.read(&mut stream).unwrap()), "");
+    assert_eq!(summarize(&member.read(&mut stream).unwrap()), "");
     let resumed = Start::ResumeAfter(stream.resume_token().unwrap().try_into().unwrap());
     (3..=5).for_each(|id| member.insert_at(NOON + 2, id));
-    assert_eq!(reported(&member.read(&mut stream).unwrap()), "insert 4, insert 5");
-    assert_eq!(reported(&member.events(collection(), resumed).unwrap()), "insert 4, insert 5");
+    assert_eq!(summarize(&member.read(&mut stream).unwrap()), "insert 4, insert 5");
+    assert_eq!(summarize(&member.events(collection(), resumed).unwrap()), "insert 4, insert 5");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use bson::{Document, doc};
 use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::command::Action;
 
-use super::{Member, collection, from_the_start, reported, request, token};
+use super::{Member, collection, from_the_start, summarize, request, token};
 use crate::Features;
 use crate::{
     SystemKind,
@@ -30,9 +30,9 @@ fn a_stream_over_the_set_shows_exactly_what_its_user_may_watch() {
     member.insert(member.a, "d", [2]);
     member.insert(member.b, "d", [3]);
     member.insert(member.b, "c", [4]);
-    assert_eq!(reported(&member.read(&mut stream).unwrap()), "insert 2, insert 4");
+    assert_eq!(summarize(&member.read(&mut stream).unwrap()), "insert 2, insert 4");
     member.node.run(drop_database("b", member.b));
-    assert_eq!(reported(&member.read(&mut stream).unwrap()), "drop, dropDatabase");
+    assert_eq!(summarize(&member.read(&mut stream).unwrap()), "drop, dropDatabase");
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn a_stream_over_the_set_outlives_the_drop_of_a_database_that_it_filters_out() {
     member.insert(member.b, "c", [1]);
     member.node.run(drop_database("b", member.b));
     member.insert(member.a, "c", [2]);
-    let read = streams.each_mut().map(|stream| member.read(stream).map(|events| reported(&events)));
+    let read = streams.each_mut().map(|stream| member.read(stream).map(|events| summarize(&events)));
     assert_eq!(read, [Ok("insert 2".to_owned()), Err(ErrorCode::ChangeStreamHistoryLost.number())]);
 }
 
@@ -70,7 +70,7 @@ fn only_a_stream_that_has_the_event_of_a_token_resumes_there() {
     assert_eq!(refusals(&member, Watched::Set), [None; 4]);
     member.node.run(drop_database("a", member.a));
     assert_eq!(
-        reported(&member.events(collection(), Start::After(tokens[3].clone())).unwrap()),
+        summarize(&member.events(collection(), Start::After(tokens[3].clone())).unwrap()),
         "drop, invalidate"
     );
 }
@@ -86,7 +86,7 @@ fn a_batch_that_ends_among_the_events_of_other_collections_has_a_token_that_resu
         member.node.run(crate::testing::commands::insert(member.a, "c", &[large]));
         member.insert(member.a, "other", [10 * id, 10 * id + 1]);
     }
-    assert_eq!(reported(&member.batch(&mut stream, 10).unwrap()), "insert 1");
+    assert_eq!(summarize(&member.batch(&mut stream, 10).unwrap()), "insert 1");
     let end = Document::try_from(stream.resume_token().unwrap()).unwrap();
-    assert_eq!(reported(&member.events(collection(), Start::ResumeAfter(end)).unwrap()), "insert 2");
+    assert_eq!(summarize(&member.events(collection(), Start::ResumeAfter(end)).unwrap()), "insert 2");
 }

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     FEATURE, FindQuery, StorageError, StorageOptions,
-    encrypted_fs::{check_header, sealed_files},
+    encrypted_fs::{check_header, encrypted_files},
     instance::RingKeys,
     raft_types::wire,
     testing::{
@@ -71,12 +71,12 @@ fn settle(node: &mut TestNode) {
     (0..10).for_each(|_| node.engine.keys().rewrite_databases().unwrap());
 }
 
-/// How many files of a database the member's own keys open.
+/// How many files of a database the member's own keys decrypt.
 fn open_alone(node: &TestNode, database: u64) -> usize {
     let id = DatabaseId(database);
     let disk = &**node.engine.databases().opener().disk();
     let keys = RingKeys::new(node.keyring.clone(), KeyOwner::Database(id));
-    let files = sealed_files(disk, &node.engine.databases().dir(id)).unwrap();
+    let files = encrypted_files(disk, &node.engine.databases().dir(id)).unwrap();
     files.iter().filter(|file| matches!(check_header(disk, &keys, &file.path), Ok(Some(_)))).count()
 }
 

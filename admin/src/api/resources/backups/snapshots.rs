@@ -35,7 +35,7 @@ struct Snapshot {
     description: String,
     created_at: Moment,
     expires_at: Moment,
-    /// The customer key that opens it. Left out while it runs, and if it is not encrypted.
+    /// The customer key that decrypts it. Left out while it runs, and if it is not encrypted.
     #[serde(rename = "masterKeyUUID", skip_serializing_if = "Option::is_none")]
     master_key: Option<String>,
     /// What it added to the store.

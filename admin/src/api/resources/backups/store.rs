@@ -92,7 +92,7 @@ struct BackupKey {
     current: bool,
     snapshot_ids: Vec<String>,
     needed_until: Moment,
-    /// Whether it opens them.
+    /// Whether it decrypts them.
     check: CheckView,
     /// Why it can't open them now; empty if it can.
     problem: String,

@@ -18,9 +18,9 @@ pub fn stages(text: &str) -> Result<Vec<Document>, Failure> {
 }
 
 /// Prints a reply as indented JSON.
-fn print(cx: &mut Context, reported: Document, canonical: bool) -> Result<(), Failure> {
-    let reported = to_value(reported, canonical);
-    Ok(cx.output.print(format!("{reported:#}"), &reported)?)
+fn print(cx: &mut Context, report: Document, canonical: bool) -> Result<(), Failure> {
+    let report = to_value(report, canonical);
+    Ok(cx.output.print(format!("{report:#}"), &report)?)
 }
 
 /// `coffer aggregate`.
@@ -103,11 +103,11 @@ pub fn has_operators(update: &Document) -> bool {
 
 /// `coffer stats`: of a collection, or of a database.
 pub async fn stats(cx: &mut Context, name: &str) -> Result<(), Failure> {
-    let reported = match name.parse::<Namespace>() {
+    let report = match name.parse::<Namespace>() {
         Ok(namespace) => collection(cx, &namespace).stats().await?,
         Err(_) => cx.client.database(name).run_command(&doc! { "dbStats": 1 }).await?,
     };
-    print(cx, reported, false)
+    print(cx, report, false)
 }
 
 /// `coffer validate`.

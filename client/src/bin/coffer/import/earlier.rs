@@ -1,6 +1,7 @@
-//! Tells a repeated import from that of another file, by the ids that earlier imports have left in the collection.
+//! Distinguishes a retried import from the import of another file, by the ids that earlier imports have left in the
+//! collection.
 //!
-//! A repetition takes the earlier file's number, and so its ids: nothing is inserted twice. Another file takes a new
+//! A retry takes the earlier file's number, and so its ids: nothing is inserted twice. Another file takes a new
 //! number, so that its rows count even if an earlier file had the same ones. What is between the two is refused.
 
 use std::collections::BTreeMap;

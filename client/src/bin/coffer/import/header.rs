@@ -22,13 +22,13 @@ pub fn prepare(
     if start.trim_ascii_start().starts_with(b"```") {
         return Err("the table is in a Markdown code fence: remove the lines with ```".to_owned());
     }
-    // A line that tells Excel the separator.
+    // A line that declares the separator for Excel.
     let first = records.peek_lines(1, |_| false)?.pop().unwrap_or_default();
-    let reported = first.strip_prefix(b"sep=").and_then(|rest| rest.first().copied());
-    if reported.is_some() {
+    let declared = first.strip_prefix(b"sep=").and_then(|rest| rest.first().copied());
+    if declared.is_some() {
         records.skip_line()?;
     }
-    records.delimiter = delimiter.or(reported).unwrap_or(b',');
+    records.delimiter = delimiter.or(declared).unwrap_or(b',');
     if !has_header {
         return Ok(0);
     }
@@ -36,7 +36,7 @@ pub fn prepare(
     let lines = records.peek_lines(MAX_COMMENTS, may_be_comment)?;
     let plain = lines.last().filter(|line| !may_be_comment(line));
     let Some(sample) = plain.or(lines.first()) else { return Ok(0) };
-    let separator_of = |line: &[u8]| delimiter.or(reported).unwrap_or_else(|| most_frequent(line));
+    let separator_of = |line: &[u8]| delimiter.or(declared).unwrap_or_else(|| most_frequent(line));
     // A header may start with `#` too, but then it has the columns of the rows.
     let is_header = |line: &Vec<u8>| {
         let separator = separator_of(line);

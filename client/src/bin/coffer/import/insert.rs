@@ -1,4 +1,4 @@
-//! Inserts the documents of an import, and tells those that are already there from conflicts.
+//! Inserts the documents of an import, and distinguishes those that are already there from conflicts.
 
 use std::collections::HashMap;
 

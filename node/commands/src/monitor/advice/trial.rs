@@ -12,7 +12,7 @@ use coffer_replica::Deadline;
 /// A first match that takes this many times the average is no accident: the matches lie at the end of the scan.
 const LATE: f64 = 8.0;
 
-/// A trial that tells nothing: the index can't be built, the query fails, or time or memory is used up.
+/// An inconclusive trial: the index can't be built, the query fails, or time or memory is used up.
 pub(super) struct NoResult;
 
 impl From<DocumentError> for NoResult {

@@ -63,7 +63,7 @@ pub fn status(rotator: &Rotator, usage: Usage) -> v1::StatusResponse {
     status
 }
 
-/// What everybody is told: enough to find the leader, and as much as `hello` says.
+/// The status that every caller gets: enough to find the leader, and as much as `hello` says.
 pub fn public_part(status: v1::StatusResponse) -> v1::StatusResponse {
     v1::StatusResponse {
         cluster_id: status.cluster_id,

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - At most one member works at a time: there is no new order while a member reports that it is working, or while the
 //!   last instructed one has not answered since.
-//! - A member is only told to restart if the others have a majority without it.
+//! - A member is only instructed to restart if the others have a majority without it.
 //! - A member that was denied access to its customer key gets no orders until that is resolved.
 //! - An unreachable member is skipped, and gets its orders when it answers again.
 

@@ -15,7 +15,7 @@ pub enum Work {
     },
     /// Encrypt or decrypt all data; the member restarts.
     Encryption {
-        /// Sealed or not.
+        /// Whether encryption is to be on.
         enabled: bool,
         /// The round.
         round: u64,

@@ -163,7 +163,7 @@ mod tests {
     fn a_member_that_has_still_to_follow_the_last_round_asks_for_no_other() {
         let mut situation = situation(settings());
         situation.targets.request_master_round(Some(2), 0).unwrap();
-        assert!(!due_at(&mut situation, FRIDAY), "member 2 is told to rotate anyway");
+        assert!(!due_at(&mut situation, FRIDAY), "member 2 is instructed to rotate anyway");
         assert!(due_at(&mut situation, FRIDAY + HOUR_MS), "member 1 is due too");
     }
 

@@ -296,9 +296,9 @@ impl World {
         // Whoever deletes a key that is neither current nor named as needed must not lose a member by that.
         let named = &self.targets.record().old_cmk_arns;
         // One that just joined with its own key hasn't reported yet.
-        let reported = |keys: &MemberKeysRecord| keys.master_round > 0 || keys.encryption_round > 0;
-        let sealed = |process: &&Process| process.keys.encryption_enabled && reported(&process.keys);
-        for process in self.members.values().filter(sealed) {
+        let has_done_a_round = |keys: &MemberKeysRecord| keys.master_round > 0 || keys.encryption_round > 0;
+        let is_encrypted = |process: &&Process| process.keys.encryption_enabled && has_done_a_round(&process.keys);
+        for process in self.members.values().filter(is_encrypted) {
             let cmk = &process.keys.cmk_arn;
             assert!(*cmk == self.settings.cmk_arn || named.contains(cmk), "{cmk} is forgotten: {process:?}");
         }

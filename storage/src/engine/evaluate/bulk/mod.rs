@@ -31,7 +31,7 @@ use crate::{
 /// The fewest documents that are worth a thread, or one search for all their `_id`s.
 pub const MIN_DOCUMENTS: usize = 128;
 
-/// The first documents, which tell how many others will fit.
+/// The first documents, which show how many others will fit.
 const SAMPLE: usize = 16;
 
 /// More would only wait for the part that runs in order.

@@ -155,7 +155,8 @@ async fn approve(cx: &mut Context, patterns: &[String], conversion: &Conversion)
         return Ok(false);
     }
     let matching = match matching {
-        // A leader of release 0.2.0 can't tell, and the change itself reports what is wrong with a pattern.
+        // A leader of release 0.2.0 can't check this in advance, and the change itself reports what is wrong with a
+        // pattern.
         Err(error) if matches!(error, Error::BadAnswer(_)) || error.kind() == ErrorKind::Refused => {
             Vec::new()
         }
