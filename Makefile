@@ -100,7 +100,7 @@ PREFIX ?= $(HOME)/.local
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: api record-api help build chaos clients compare compare-search containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo search-clients test test-slow test-programs verify fix clean env needs-build idle bench bench-programs microbench release install package
+.PHONY: api audit record-api help build chaos clients compare compare-search containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo search-clients test test-slow test-programs verify fix clean env needs-build idle bench bench-programs microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -254,6 +254,11 @@ verify: needs-build ## Check format, lints, documentation, the driver's API, lin
 	@$(MAKE) -s api
 	scripts/licences.sh
 	scripts/lint-scripts.sh "$(CARGO_TARGET_DIR)/linters"
+
+# Not a part of `verify`, which must need no network, and must give the same result for the same commit.
+audit: ## Check the dependencies against RustSec's advisories, which it downloads
+	@scripts/need.sh rust cargo-deny
+	$(CARGO) deny --locked check advisories
 
 # The driver, and the crates whose types it passes on.
 API_CRATES := coffer-client coffer-proto coffer-codes coffer-tls

@@ -3,7 +3,7 @@
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
 # Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb,
-# jq, nextest, rsyslog, kubernetes, mdbook, vault, dictionaries, lucene.
+# jq, nextest, rsyslog, kubernetes, mdbook, vault, dictionaries, lucene, cargo-deny.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -139,6 +139,10 @@ need_kubernetes() {
 
 need_vault() {
     from_conda vault vault
+}
+
+need_cargo-deny() {
+    from_conda cargo-deny cargo-deny
 }
 
 need_mdbook() {

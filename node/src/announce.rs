@@ -1,4 +1,4 @@
-//! Logs when this member becomes the leader, and tells the others when it shuts down. They must know before a
+//! Logs when this member becomes the leader, and notifies the other members when it shuts down. They must know before a
 //! leadership transfer: members are often stopped together, and one that is shutting down can't be the successor.
 
 use std::convert::Infallible;
@@ -31,7 +31,7 @@ pub(crate) async fn announce_stopping(member: &Arc<Member>, log: &LogStore) {
             Ok(Ok(answer)) if answer.stopping => log.peer_memory().note_stopping(peer, answer.incarnation),
             // Nobody listens there, and it was not only a connection of before: it has ended.
             Ok(Err(PeerCallError::Silent(reason))) => {
-                tracing::debug!(peer, reason, "can't tell a peer that this member is stopping");
+                tracing::debug!(peer, reason, "can't notify a peer that this member is stopping");
                 let heard = log.peer_memory().stamp_of(peer).map_or(0, |stamp| stamp.incarnation);
                 log.peer_memory().note_stopping(peer, heard);
             }

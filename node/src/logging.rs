@@ -3,7 +3,7 @@
 //! Invariant: libraries stay at `warn`, whatever level is set, since lower levels print data: openraft's entries, h2's
 //! frames, hyper's headers. openraft stays at `error`, because it warns about every attempt to reach an unreachable
 //! peer, which the leader's status and metrics show. Its client API is silent: it reports calls that end with Raft,
-//! which their callers are told anyway, also in a clean shutdown. The same applies to its heartbeat senders, which
+//! whose callers get the error anyway, also in a clean shutdown. The same applies to its heartbeat senders, which
 //! outlive it by a moment.
 
 use std::io;

@@ -44,7 +44,7 @@ pub fn process(other_parts: u64) -> Process {
     Process { other_parts: usize::try_from(other_parts).unwrap_or(usize::MAX), resident, purge }
 }
 
-/// The bytes of this process that are in memory; 0 where the system doesn't tell.
+/// The bytes of this process that are in memory; 0 if the system doesn't report them.
 fn resident() -> usize {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

@@ -97,13 +97,13 @@ fn run(args: &RunArgs) -> Exit {
         _ => runtime.shutdown_timeout(by.saturating_duration_since(Instant::now())),
     }
     if restart {
-        tracing::info!("restarting");
+        tracing::info!("the process restarts");
         let error = process::restart();
         tracing::error!(%error, "can't restart this program: restart it manually");
         return Exit::Internal;
     }
     test_pause::before_exit();
-    tracing::info!(status = exit.code(), reason = %exit, "exit");
+    tracing::info!(status = exit.code(), reason = %exit, "the process exits");
     exit
 }
 

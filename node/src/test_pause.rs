@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The variable.
 const VARIABLE: &str = "COFFER_TEST_PAUSE_BEFORE_EXIT";
 
-/// How often it looks for the file.
+/// How often the paused process checks whether the file exists.
 const EVERY: Duration = Duration::from_millis(10);
 
 /// The file to wait for; `None` outside of tests.
@@ -19,7 +19,7 @@ fn file() -> Option<OsString> {
     if cfg!(debug_assertions) { std::env::var_os(VARIABLE) } else { None }
 }
 
-/// Whether a test wants to look at the memory of this process.
+/// Whether a test wants to inspect the memory of this process.
 pub(crate) fn is_set() -> bool {
     file().is_some()
 }
@@ -28,7 +28,7 @@ pub(crate) fn is_set() -> bool {
 #[expect(clippy::disallowed_methods, reason = "a poll loop; nothing else runs any more")]
 pub(crate) fn before_exit() {
     let Some(file) = file().map(PathBuf::from) else { return };
-    tracing::info!("paused before the exit, for a test");
+    tracing::info!("the process is paused before the exit, for a test");
     while !file.exists() {
         std::thread::sleep(EVERY);
     }

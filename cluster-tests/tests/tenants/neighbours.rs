@@ -4,7 +4,7 @@ use bson::{Document, Timestamp, doc};
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::wait_for;
 
-use super::{REVOKED, SOON, all_are, builder, command, count, create, new_key, run, until};
+use super::{REVOKED, SOON, all_are, builder, command, count, create};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_and_bulk_writes_go_on_beside_a_locked_tenant_and_skip_nothing_silently() -> anyhow::Result<()>

@@ -97,7 +97,12 @@ pub async fn destroy(
         let _turn = turn;
         let cmks = backups.cmks(&record);
         let open = |known| {
-            OpenedChain::new(known, catalog.chains.iter().find(|listed| listed.head.id == known.id), &cmks)
+            OpenedChain::new(
+                known,
+                catalog.chains.iter().find(|listed| listed.head.id == known.id),
+                &cmks,
+                backups.member.now_ms(),
+            )
         };
         let chains = Vec::from_iter(record.chains.iter().map(|known| (known.id, open(known))));
         let sweep = Sweep { record: &record, live: &live, chains };
@@ -128,6 +133,8 @@ struct OpenedChain<'a> {
     listed: &'a ListedChain,
     chain: Chain,
     wraps: Listing,
+    /// When the chain was opened, in milliseconds since 1970. Object locks are judged by this time.
+    opened_ms: i64,
     /// Read when an erasure needs them.
     dropped: OnceCell<Result<Vec<DroppedDatabase>, ArchiveError>>,
 }
@@ -137,11 +144,12 @@ impl<'a> OpenedChain<'a> {
         known: &'a ChainRecord,
         listed: Option<&'a ListedChain>,
         cmks: &coffer_archive::Cmks,
+        opened_ms: i64,
     ) -> Result<Self, String> {
         let listed = listed.ok_or("the store doesn't list it")?;
         let opened = listed.open(cmks).and_then(|chain| Ok((chain, listed.place.tenant_wraps()?)));
         let (chain, wraps) = opened.map_err(|error| error.to_string())?;
-        Ok(Self { known, listed, chain, wraps, dropped: OnceCell::new() })
+        Ok(Self { known, listed, chain, wraps, opened_ms, dropped: OnceCell::new() })
     }
 
     fn dropped(&self) -> Result<&[DroppedDatabase]> {
@@ -151,7 +159,7 @@ impl<'a> OpenedChain<'a> {
     /// The obstacle, if the store refuses to delete this chain's keys.
     fn lock(&self) -> Option<Obstacle> {
         let locked_until_ms = self.chain.head().first_until_ms;
-        (self.known.lock() != ObjectLock::None && locked_until_ms > self.serving.now_ms()).then(|| Obstacle {
+        (self.known.lock() != ObjectLock::None && locked_until_ms > self.opened_ms).then(|| Obstacle {
             problem: format!(
                 "chain {} is locked in the store until {}",
                 self.known.id,

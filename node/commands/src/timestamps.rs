@@ -45,7 +45,7 @@ impl EmptyTimestamps {
 /// Later than all earlier ones of this member.
 fn next() -> u64 {
     LAST.fetch_max(
-        u64::try_from(DateTime::now().timestamp_millis() / 1000).unwrap_or(0) << 32,
+        u64::try_from(bson::DateTime::now().timestamp_millis() / 1000).unwrap_or(0) << 32,
         Ordering::Relaxed,
     );
     LAST.fetch_add(1, Ordering::Relaxed) + 1
@@ -69,7 +69,7 @@ mod tests {
         let [a, b] = ["a", "b"].map(|name| filled.insert(name, empty).unwrap().as_timestamp().unwrap());
         assert_eq!(filled, given);
         assert!(
-            a < b && (DateTime::now().timestamp_millis() / 1000 - i64::from(a.time)).abs() < 60,
+            a < b && (bson::DateTime::now().timestamp_millis() / 1000 - i64::from(a.time)).abs() < 60,
             "{a}, {b}"
         );
     }

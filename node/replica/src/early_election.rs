@@ -1,8 +1,10 @@
-//! Starts an election early when the leader's connections have ended, as they do at once when its process dies.
+//! Starts an election early when the leader's stream of appends has ended, as it does at once when the leader's process
+//! dies.
 //!
-//! A silent leader gets the whole election timeout, because it may only be slow. One that has closed its streams gets the
-//! first half of it, the lease, in which no member would vote anyway. The election starts with a pre-vote, so it changes
-//! nothing while a majority still hears from the leader.
+//! A leader that is merely silent may only be slow, so followers wait for the whole election timeout. If its stream has
+//! ended, a follower waits only for the leader lease, which is about the first half of that timeout and during which no
+//! member would grant a vote anyway. The election starts with a pre-vote, so it changes nothing while a majority still
+//! hears from the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,28 +16,36 @@ use tokio::time::sleep;
 use crate::leadership::read_raft_state;
 use crate::member::Member;
 
-/// Time for Raft to process the last messages of a stream.
+/// How long to wait after a stream has ended, so that Raft has processed the stream's last messages.
 const SETTLE: Duration = Duration::from_millis(20);
 
-/// The pause after a pre-vote, which fails while the lease of another member lasts. That member stands in between.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The pause between pre-votes. A peer rejects a pre-vote while its own lease lasts, and leases differ in length. The
+/// pause gives that peer time to start an election itself when its lease expires.
+const PRE_VOTE_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs until the member drains or Raft stops.
+/// The task that starts early elections: whenever a leader's stream to this member ends, it starts an election unless a
+/// leader is heard from again. Runs until the member begins to shut down or Raft stops.
 pub async fn elect_early(member: Arc<Member>, raft: Raft) {
     let watch = async {
         loop {
             member.stream_ended().notified().await;
             sleep(SETTLE).await;
-            stand_if_silent(&member, &raft).await?;
+            elect_if_leader_is_silent(&member, &raft).await?;
         }
     };
     let _: Option<Option<()>> = member.draining().run_until_cancelled(watch).await;
 }
 
-/// `None` if Raft has stopped, or the member is stopping.
-async fn stand_if_silent(member: &Member, raft: &Raft) -> Option<()> {
+/// Waits until the leader lease has expired, and then triggers pre-votes for as long as this member's vote is neither
+/// renewed by a leader nor changed by an election. Gives up after twice the lease, when openraft's own election timer
+/// takes over. Does nothing unless this member follows a leader.
+///
+/// Returns `None` if Raft has stopped or the member is stopping, which ends the caller's loop.
+async fn elect_if_leader_is_silent(member: &Member, raft: &Raft) -> Option<()> {
+    // Gives the time of the last message from the leader. The inner `None` means that this member follows no leader.
     let last_heard = async || {
-        // A leader never hears from itself. It would stand against its successor, just after voting for it.
+        // Exclude a leader, because no heartbeat renews its own vote, so it would always seem to have a silent leader.
+        // It would then start an election against its successor, just after voting for that successor.
         let heard = read_raft_state(member, raft, |state| {
             state
                 .vote_last_modified()
@@ -45,11 +55,12 @@ async fn stand_if_silent(member: &Member, raft: &Raft) -> Option<()> {
     };
     let Some(heard) = last_heard().await? else { return Some(()) };
     let lease = Duration::from_millis(raft.config().election_timeout_max);
-    // Leases differ by the members' ids; chance separates those that are equal.
+    // The length of the lease depends on the member's id, which staggers the elections. Up to 1% of jitter separates
+    // members whose leases are equal.
     sleep(lease.mul_f64(1.0 + rand::random::<f64>() / 100.0).saturating_sub(heard.elapsed())).await;
     while heard.elapsed() < 2 * lease && last_heard().await? == Some(heard) {
         raft.trigger().elect(true).await.ok()?;
-        sleep(AGAIN).await;
+        sleep(PRE_VOTE_PAUSE).await;
     }
     Some(())
 }

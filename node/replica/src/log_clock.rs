@@ -1,19 +1,21 @@
-//! Log time: the time in commands, by which the retry records of idle sessions expire.
+//! *Log time* is the timestamp in the commands of retryable writes, by which the retry records of idle sessions expire.
 //!
-//! The leader computes it: the newest time in its databases, plus the time that has passed since by a monotonic clock.
-//! Wall clocks jump, and a new leader's can be wrong by a day: sessions could then expire between a write and its
-//! retry, and the write would take effect twice.
+//! Wall clocks can jump, and that of a new leader can be wrong by a day. A session could then expire between a write
+//! and its retry, and the write would take effect twice. So the leader computes log time as a *base*, the newest log
+//! time in its databases, plus the time that has passed on a monotonic clock since it read that base.
 //!
 //! Invariants:
-//! - Between two commands in the log, log time advances by at most the time between them, except for rounding to
-//!   minutes. (Sessions expire by whole minutes, up to one minute later than after half an hour.)
-//! - A leader sets its base once per term: after it has applied all entries of earlier terms, because its own records
-//!   would otherwise be older than those, and soon expire; and again in every term, because another leader's time may
-//!   have advanced more slowly than its own.
-//! - A command is only proposed in the term in which its time was computed.
+//! - Between two commands in the log, log time advances by at most the real time between them, apart from rounding to
+//!   minutes. (Sessions expire by whole minutes, so they last between 30 and 31 minutes.)
+//! - A leader reads its base only after it has applied all entries of earlier terms. Otherwise its new records could
+//!   get older times than those entries have, and would expire too early.
+//! - A leader reads a new base in every term, because log time may have advanced more slowly under another leader than
+//!   on this member's clock.
+//! - A command is proposed only in the term in which its time was computed.
 //!
-//! Log time can be slow: periods without a leader, from its last write to the first of the next one, and with a
-//! suspended machine aren't counted. Sessions are then kept for longer.
+//! Log time can run slower than real time. It counts neither the period from one leader's last write to the next
+//! leader's first, nor time in which the machine is suspended. That is safe, because sessions are then only kept for
+//! longer.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -30,24 +32,25 @@ use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::leadership::{leads, refuse_unless_leader};
 use crate::time::Deadline;
 
-/// Tells the log time at a leader.
+/// Computes the log time on a leader: the timestamp by which retry records expire, which doesn't follow jumps of the
+/// wall clock.
 pub struct LogClock {
-    /// Where the replica set has no record yet.
+    /// Reads the wall clock in milliseconds. It supplies the base only if no database has a log time yet.
     wall_ms: Box<dyn Fn() -> i64 + Send + Sync>,
-    /// The time of the last term in which this member led and needed it.
+    /// The base of the latest term in which this member was the leader and needed the log time. `None` before that.
     term: Mutex<Option<TermTime>>,
 }
 
-/// A moment of log time.
+/// A reading of the log time, with the term in which it is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// The term of the leader that computed it: it is invalid in others.
+    /// The term in which the time was computed. A command with this time must not be proposed in any other term.
     pub term: u64,
-    /// Milliseconds.
+    /// The log time in milliseconds.
     pub time_ms: i64,
 }
 
-/// Log time within a term.
+/// The base of the log time in one term: the log time was `base_ms` at the instant `since`.
 #[derive(Clone, Copy)]
 struct TermTime {
     term: u64,
@@ -56,15 +59,18 @@ struct TermTime {
 }
 
 impl LogClock {
-    /// A clock that starts at `wall_ms` if the replica set has no records yet.
+    /// Creates a clock. `wall_ms` reads the wall clock in milliseconds, and is used only if no database has a log time
+    /// yet.
     pub fn with_wall(wall_ms: impl Fn() -> i64 + Send + Sync + 'static) -> Self {
         Self { wall_ms: Box::new(wall_ms), term: Mutex::new(None) }
     }
 
-    /// The time for a command that this member proposes now.
+    /// Returns the log time for a command that this member is about to propose. Waits until the member has applied an
+    /// entry of its own term. The first call in a term also reads the base from the databases.
     ///
     /// # Errors
-    /// `NotLeader`: nothing was done. The deadline is over, or this member fails.
+    /// `NotLeader` if this member doesn't lead, and `OutcomeUnknown` if the deadline passes or the member stops first.
+    /// A storage or internal error if the databases can't be read. The command is not proposed in any of these cases.
     pub async fn stamp(
         &self,
         raft: &Raft,
@@ -78,33 +84,38 @@ impl LogClock {
         let engine = engine.clone();
         match spawn_blocking(move || engine.sessions().newest_log_time()).await {
             Ok(Ok(newest)) => Ok(self.begin(term, newest, Instant::now())),
-            // The member stops.
+            // The databases were closed, because the member is stopping.
             Ok(Err(StorageError::DatabaseNotFound(_))) => Err(interrupted(LeaderHint::default())),
             Ok(Err(error)) => Err(ServiceError::from_storage("read the log time", &error)),
             Err(failed) => Err(ServiceError::internal("read the log time", &failed)),
         }
     }
 
-    /// The time in `term`, if the base of that term is taken.
+    /// Returns the log time at `now`, or `None` if the stored base is not that of `term`.
     fn known(&self, term: u64, now: Instant) -> Option<Stamp> {
-        let reported = *self.term.lock();
-        reported.filter(|reported| reported.term == term).map(|reported| reported.at(now))
+        let term_time = *self.term.lock();
+        term_time.filter(|time| time.term == term).map(|time| time.at(now))
     }
 
-    /// Takes the base of a term, unless another call was quicker. `newest`: the newest time in the databases.
+    /// Sets the base of `term` to `newest`, the newest log time in the databases, or to the wall clock if they have
+    /// none. Returns the log time at `now`.
+    ///
+    /// If a concurrent call has already set the base of this or a later term, that base is kept and used. The result
+    /// can therefore belong to a later term than `term`.
     fn begin(&self, term: u64, newest: Option<i64>, now: Instant) -> Stamp {
-        let mut reported = self.term.lock();
-        match *reported {
-            Some(reported) if reported.term >= term => reported.at(now),
+        let mut term_time = self.term.lock();
+        match *term_time {
+            Some(current) if current.term >= term => current.at(now),
             _ => {
                 let base_ms = newest.unwrap_or_else(|| (self.wall_ms)());
-                reported.insert(TermTime { term, base_ms, since: now }).at(now)
+                term_time.insert(TermTime { term, base_ms, since: now }).at(now)
             }
         }
     }
 }
 
 impl TermTime {
+    /// The log time at `now`. It is never less than the base, and saturates instead of overflowing.
     fn at(&self, now: Instant) -> Stamp {
         let passed = now.saturating_duration_since(self.since).as_millis();
         let passed = i64::try_from(passed).unwrap_or(i64::MAX);
@@ -112,10 +123,12 @@ impl TermTime {
     }
 }
 
-/// The term that this member leads in, as soon as it has applied an entry of it, and so all that earlier terms left.
+/// Waits until this member, as the leader, has applied an entry of its own term, and returns that term. The member has
+/// then also applied everything that was committed in earlier terms.
 ///
 /// # Errors
-/// It does not lead, stops, or the deadline came first.
+/// `NotLeader` if the member doesn't lead or loses its leadership while waiting, and `OutcomeUnknown` if the deadline
+/// passes or Raft stops first.
 pub fn term_that_has_begun<'a>(
     raft: &'a Raft,
     deadline: &'a Deadline,
@@ -133,6 +146,8 @@ pub fn term_that_has_begun<'a>(
             Ok(metrics) => match ready(&metrics) {
                 Some(term) => Ok(term),
                 None => {
+                    // The leadership was lost. This call gives an error that names the new leader, if known. It
+                    // succeeds only if this member has been elected again in the meantime.
                     refuse_unless_leader(raft)?;
                     Err(ServiceError::NotLeader(LeaderHint::default()))
                 }
@@ -151,11 +166,11 @@ mod tests {
     use super::*;
 
     const MINUTE: i64 = 60_000;
-    /// As storage has it.
+    /// How long an idle session is kept. This equals the timeout in the storage crate.
     const SESSION: i64 = 30 * MINUTE;
     const DAY: i64 = 24 * 60 * MINUTE;
 
-    /// A clock and the wall that it looks at.
+    /// Creates a clock, and returns it with the value of its wall clock, which the test can set.
     fn clock() -> (LogClock, Arc<AtomicI64>) {
         let wall = Arc::new(AtomicI64::new(0));
         let seen = wall.clone();
@@ -177,7 +192,7 @@ mod tests {
             wall.store(jumped, Ordering::Relaxed);
             let later = Stamp { term: 1, time_ms: 5 * DAY + 2 * MINUTE };
             assert_eq!(clock.known(1, now + minutes(2)), Some(later));
-            // Somebody was quicker.
+            // A concurrent call has already set the base of this term, so the new base is ignored.
             assert_eq!(clock.begin(1, Some(7), now + minutes(2)), later);
         }
         assert_eq!(clock.begin(2, Some(7), now), Stamp { term: 2, time_ms: 7 });
@@ -200,11 +215,11 @@ mod tests {
         let now = Instant::now();
         assert_eq!(clock.begin(1, Some(i64::MAX - 1), now + minutes(1)).time_ms, i64::MAX - 1);
         assert_eq!(clock.known(1, now + minutes(2)).unwrap().time_ms, i64::MAX);
-        // Nor does it go back with a clock that is read out of order.
+        // An instant from before the base was read gives the base, not an earlier time.
         assert_eq!(clock.known(1, now).unwrap().time_ms, i64::MAX - 1);
     }
 
-    /// What a replica set of two remembers, as storage does it.
+    /// Models a replica set of two members, whose sessions expire by the same rule as in the storage crate.
     struct Set {
         clocks: [(LogClock, Arc<AtomicI64>); 2],
         term: u64,
@@ -221,11 +236,13 @@ mod tests {
             Self { clocks, term: 1, leader: 0, now, sessions: Vec::new() }
         }
 
-        /// A write of a new session. `seconds`: the newest record was read to the millisecond.
-        fn write(&mut self, seconds: bool) {
+        /// Performs a write in a new session, expires old sessions, and asserts that none expires within 30 minutes of
+        /// real time. `is_exact` says whether a new leader reads the newest log time to the millisecond, or rounded
+        /// down to the minute.
+        fn write(&mut self, is_exact: bool) {
             let clock = &self.clocks[self.leader].0;
             let newest = self.sessions.iter().map(|(time, _)| *time).max();
-            let newest = newest.map(|time| if seconds { time } else { time - time.rem_euclid(MINUTE) });
+            let newest = newest.map(|time| if is_exact { time } else { time - time.rem_euclid(MINUTE) });
             let stamp = clock.known(self.term, self.now);
             let stamp = stamp.unwrap_or_else(|| clock.begin(self.term, newest, self.now));
             assert_eq!(stamp.term, self.term);
@@ -245,7 +262,8 @@ mod tests {
         const PASSES: [u64; 4] = [0, 59, 17 * 60, 40 * 60];
         const STEPS: u32 = 4;
         let choices = PASSES.len() * 3 * 3;
-        // All histories of four steps.
+        // Enumerate all histories of four steps. Each step chooses how much time passes, whether a member is elected
+        // and which, and whether and how a write happens.
         for history in 0..choices.pow(STEPS) {
             let mut set = Set::new();
             let mut rest = history;
@@ -260,13 +278,13 @@ mod tests {
                 if let elected @ (0 | 1) = choose(3) {
                     (set.leader, set.term) = (elected, set.term + 1);
                 }
-                // Each wall jumps as it likes.
+                // The wall clocks jump by a day in each step, in opposite directions.
                 for (member, (_, wall)) in set.clocks.iter().enumerate() {
                     wall.store(DAY * i64::from(step) * (1 - 2 * member as i64), Ordering::Relaxed);
                 }
                 match choose(3) {
                     0 => {}
-                    seconds => set.write(seconds == 1),
+                    choice => set.write(choice == 1),
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Sets up Raft for a member.
+//! Configures and builds a member's openraft instance, and initializes a new replica set.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,10 +14,14 @@ use openraft::{BasicNode, Config, ConfigError, SnapshotPolicy};
 use crate::member::Member;
 use crate::transport::Network;
 
-/// Sets up Raft for `member`. It doesn't run yet.
+/// Builds the Raft instance of `member` on its `log` and `engine`. No Raft task runs until the caller calls
+/// `Raft::run`.
 ///
-/// The future is boxed so that openraft's loop is compiled with this crate. Otherwise it would be compiled where it is awaited, in the
-/// crate of `cofferd`, which development builds don't optimize.
+/// The future is boxed so that openraft's main loop is compiled with this crate. Otherwise it would be compiled where
+/// it is awaited, in the crate of `cofferd`, which development builds don't optimize.
+///
+/// # Errors
+/// openraft can't read its initial state from storage, or rejects a channel size in `options`.
 pub fn set_up_raft(
     member: Arc<Member>,
     options: Config,
@@ -26,34 +30,39 @@ pub fn set_up_raft(
 ) -> BoxFuture<'static, Result<Raft, RaftError<TypeConfig, ConfigError>>> {
     async move {
         let id = member.identity().member_id.0;
-        // Until a leader says otherwise, a member may need all that this one kept for it before the restart.
+        // What lagging peers need is not stored across a restart. Until a leader reports it, assume that they need the
+        // whole log and any source snapshot that this member has kept for them.
         engine.copies().set_needs(Some(PeerNeeds { log_from: 0, copy: true }));
         Raft::build(id, Arc::new(options), Network::new(member), log, StateMachine::new(engine)).await
     }
     .boxed()
 }
 
-/// As many as openraft has for the requests that lead to them.
-const APPLIES: u64 = 1 << 16;
+/// The capacity of openraft's queue of commands for the state machine. It equals the default capacity of openraft's
+/// queue of API requests (`api_channel_size`), from which those commands result.
+const APPLY_QUEUE_CAPACITY: u64 = 1 << 16;
 
-/// The times by which a member's Raft works.
+/// The intervals and timeouts of one member's Raft, in milliseconds.
 pub struct RaftTimes {
-    /// Between two heartbeats.
+    /// The interval between a leader's heartbeats.
     pub heartbeat_ms: u64,
-    /// The lower bound of its election timeout.
+    /// The lower bound of the random election timeout, which begins when the leader lease has expired.
     pub election_min_ms: u64,
-    /// The upper bound, which is also its lease.
+    /// The upper bound of the random election timeout. openraft also uses it as the leader lease: the time after a
+    /// message from the leader during which a follower grants no vote.
     pub election_max_ms: u64,
-    /// The longest that any member waits before an election.
+    /// The longest time that this member waits before an election: the lease plus the largest election timeout. A
+    /// leader without a majority pauses its messages for this long. openraft requires at least twice `election_max_ms`.
     pub longest_election_ms: u64,
-    /// For the installation of a snapshot.
+    /// openraft's timeout for sending and installing a snapshot.
     pub snapshot_ms: u64,
 }
 
-/// openraft's options, none left to its defaults that were chosen for a cluster in one process.
+/// Builds and validates openraft's configuration for a member of the replica set `cluster`. All timeouts are set
+/// explicitly, because openraft's defaults are too short for real networks and disks.
 ///
 /// # Errors
-/// The times contradict each other.
+/// The `times` contradict each other, for example if the heartbeat interval is not below the election timeout.
 pub fn raft_options(cluster: &str, times: &RaftTimes) -> Result<Config, ConfigError> {
     let config = Config {
         cluster_name: cluster.to_owned(),
@@ -61,25 +70,31 @@ pub fn raft_options(cluster: &str, times: &RaftTimes) -> Result<Config, ConfigEr
         election_timeout_min: times.election_min_ms,
         election_timeout_max: times.election_max_ms,
         install_snapshot_timeout: times.snapshot_ms,
-        // The checkpointer decides, by bytes, when a snapshot is taken and the log purged; never openraft, by entries.
+        // Coffer's checkpointer decides when to take a snapshot and purge the log, by the size in bytes. These two
+        // options keep openraft from doing either by the number of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // Commits that wait for this member's own disk before they are applied. With openraft's 1,024 a slow disk would fill the queue, and
-        // openraft's loop would wait instead of answering heartbeats.
-        state_machine_channel_size: Some(APPLIES),
-        // A member that was away does not disturb a leader that works.
+        // Committed entries wait in this queue, because they are applied only after this member's own log has synced
+        // them. A slow disk would fill openraft's default of 1,024 places, and openraft's main loop would then wait for
+        // room instead of answering heartbeats.
+        state_machine_channel_size: Some(APPLY_QUEUE_CAPACITY),
+        // With pre-votes, a member that was disconnected doesn't raise its term, and so doesn't depose a working leader
+        // when it returns.
         enable_pre_vote: Some(true),
         // A restarted leader waits for an ordinary election. If it campaigned at once, it would raise its term without a pre-vote, and
         // so depose the leader that was elected while it was down.
         enable_leader_restore: Some(false),
-        // A leader that reaches no majority stops its heartbeats, so that a member that does reach one is elected.
+        // A leader that has lost its majority alternately pauses and resumes its heartbeats and replication, each for
+        // this long. The pause lets the leases of its remaining followers expire, so that they can elect a member that
+        // does reach a majority.
         quorum_loss_probe_interval: Some(times.longest_election_ms),
         ..Config::default()
     };
     config.validate()
 }
 
-/// Starts a replica set of these members with their addresses, unless it exists.
+/// Initializes a new replica set whose voters are `members`, given as addresses by id. If openraft refuses, as it does
+/// when this member already has a vote or a log, that is only logged.
 ///
 /// # Errors
 /// Raft has stopped.
@@ -89,7 +104,7 @@ pub async fn start_set(raft: &Raft, members: BTreeMap<u64, String>) -> Result<()
         members.into_iter().map(|(id, address)| (id, BasicNode::new(address))).collect();
     match raft.initialize(nodes).await {
         Ok(()) => tracing::info!(members = ?ids, "initialized the replica set"),
-        // A leader was quicker than this call: the set exists, which is all that was wanted.
+        // A leader or candidate has reached this member before this call, so the replica set exists already.
         Err(RaftError::APIError(error)) => tracing::info!(%error, "the replica set already exists"),
         Err(RaftError::Fatal(error)) => return Err(error),
     }

@@ -119,7 +119,7 @@ pub enum BackupCommand {
         #[command(flatten)]
         store: StoreArgs,
     },
-    /// Lists every key and replica that opens the backups, and asks KMS for its state.
+    /// Lists every key and replica that decrypts the backups, and asks KMS for its state.
     Keys {
         /// The store.
         #[command(flatten)]

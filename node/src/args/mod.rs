@@ -111,7 +111,7 @@ pub struct InitConfigArgs {
     /// The external ID that the role's trust policy requires.
     #[arg(long, value_name = "ID", requires = "role")]
     pub external_id: Option<String>,
-    /// Leaves files unsealed, for comparison, or until the key's owner turns encryption on.
+    /// Leaves files unencrypted, for comparison, or until the key's owner turns encryption on.
     #[arg(long, conflicts_with_all = ["cmk", "kms_dir", "regions", "role"])]
     pub no_encryption: bool,
     /// Sets another option in all files, such as encryption.sts_endpoint=URL; may be given many times.

@@ -1,10 +1,12 @@
-//! Step 8: whether the key in a keystore is the right one.
+//! Step 8 of the boot: confirms that the customer key named in the keystore is the right one, before that key is used.
 //!
-//! A keystore that hasn't been unwrapped is unverified: an attacker who can write to the disk could replace it by one
-//! with their own key, and this member would encrypt everything for them. So its key must be the configured one, or
-//! - be confirmed by peers, so that together with this member's own keystore a majority of the known members has it:
-//!   the replica set changed its key, and the configuration file is outdated;
-//! - or be trusted by an operator (`coffer kms trust --cmk`), until the process ends.
+//! A sealed keystore is not authenticated. An attacker who can write to the disk could replace it with a keystore under
+//! the attacker's own key, and this member would then encrypt all data for the attacker. So the keystore's customer key
+//! must meet one of these conditions:
+//! - It is the configured key.
+//! - A majority of the known members names it, counting this member's keystore. This covers a replica set that has
+//!   changed its key while the configuration file still has the old one.
+//! - An operator has trusted it (`coffer kms trust --cmk`), which lasts until the process ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,18 +19,20 @@ use coffer_replica::{MemberState, PeerCall};
 use futures::future::join_all;
 use tokio::time::sleep;
 
-/// How long a peer may take to answer.
+/// The timeout for asking a peer which customer keys it uses.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// Vouches for keystores.
+/// Confirms the customer keys that a keystore names, by the configuration, an operator's trust or the peers.
 pub(super) struct KeyConfirmation<'a> {
     pub(super) keys: &'a Arc<Keys>,
+    /// The first pause between attempts. It doubles after each attempt, up to `pause_max`.
     pub(super) pause_min: Duration,
     pub(super) pause_max: Duration,
 }
 
 impl KeyConfirmation<'_> {
-    /// Waits until the keystore's key is vouched for.
+    /// Waits without a time limit until the customer key of `sealed` is confirmed. Meanwhile the member's status
+    /// explains how an operator can trust the key.
     pub(super) async fn until_confirmed(&self, sealed: &SealedKeystore) {
         let key = &self.keys.access;
         let mut changes = key.changes();
@@ -54,13 +58,19 @@ impl KeyConfirmation<'_> {
             self.keys.enter(MemberState::Sealed, reason);
             tokio::select! {
                 () = sleep(pause) => pause = (pause * 2).min(self.pause_max),
-                // The sender lives as long as the key that is held here.
+                // Retry at once after a change, such as an operator trusting a key. `changed` can't fail, because `key`
+                // owns the sender.
                 Ok(()) = changes.changed() => {}
             }
         }
     }
 
-    /// Vouches for the keystore's standby key by the same rules, without waiting: the customer key may answer again first.
+    /// Confirms the standby key of `sealed`: it must be the configured standby key, be trusted by an operator, or be
+    /// named by a majority of the members. This makes only one attempt, so that the caller can go on trying the
+    /// customer key, which may become reachable first.
+    ///
+    /// # Errors
+    /// The standby key is not confirmed. The text says how an operator can trust it.
     pub(super) async fn standby(&self, sealed: &SealedKeystore) -> Result<(), String> {
         let key = &self.keys.access;
         let own: Vec<_> = key.config().standby().into_iter().chain(key.trusted()).collect();
@@ -77,7 +87,8 @@ impl KeyConfirmation<'_> {
         ))
     }
 
-    /// The keys that a majority of the known members names, this member's own keystore counted for whichever it is.
+    /// Asks all peers which customer keys they use, and returns the keys that a majority of the known members names.
+    /// This member counts as one vote for each key, because callers only look up a key that its own keystore names.
     pub(super) async fn named_by_peers(&self) -> Vec<KeyName> {
         let peers: Vec<u64> = self.keys.member.peers().into_keys().collect();
         let answers = join_all(peers.iter().map(|peer| async move {
@@ -85,18 +96,22 @@ impl KeyConfirmation<'_> {
                 Ok(mut call) => call.name_key().await,
                 Err(error) => Err(error),
             };
-            answer.inspect_err(|error| tracing::debug!(peer, %error, "no response")).ok()
+            answer
+                .inspect_err(|error| tracing::debug!(peer, %error, "a peer did not name its customer keys"))
+                .ok()
         }));
         let named = answers.await.into_iter().flatten().map(|answer| answer.cmk_arns).collect();
         agreed(named, peers.len())
     }
 }
 
-/// The keys that enough of `peers` peers name, each of which named those of one entry.
+/// Returns the keys that have a majority among `peers` peers and this member, which counts as one vote for each key. At
+/// least one peer must name a key, so that no member confirms its own keystore. `named` has one list of key names for
+/// each peer that has answered.
 fn agreed(named: Vec<Vec<String>>, peers: usize) -> Vec<KeyName> {
-    let mut voices: BTreeMap<String, (KeyName, usize)> = BTreeMap::new();
+    let mut votes: BTreeMap<String, (KeyName, usize)> = BTreeMap::new();
     for arns in named {
-        // One member has one voice for a key, however many of its Regions it names.
+        // A peer has one vote for a multi-Region key, however many of the key's replicas it names.
         let mut keys: Vec<KeyName> = Vec::new();
         for arn in arns.iter().filter_map(|arn| KeyName::parse(arn).ok()) {
             if !keys.iter().any(|known| known.is_same_key(&arn)) {
@@ -105,11 +120,11 @@ fn agreed(named: Vec<Vec<String>>, peers: usize) -> Vec<KeyName> {
         }
         for key in keys {
             let name = if key.is_multi_region() { key.id().to_owned() } else { key.to_string() };
-            voices.entry(name).or_insert((key, 0)).1 += 1;
+            votes.entry(name).or_insert((key, 0)).1 += 1;
         }
     }
-    let enough = |voices: usize| voices > 0 && 2 * (voices + 1) > peers + 1;
-    voices.into_values().filter(|(_, voices)| enough(*voices)).map(|(key, _)| key).collect()
+    let enough = |votes: usize| votes > 0 && 2 * (votes + 1) > peers + 1;
+    votes.into_values().filter(|(_, votes)| enough(*votes)).map(|(key, _)| key).collect()
 }
 
 #[cfg(test)]
@@ -125,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_majority_of_the_known_members_is_needed_and_never_none() {
-        assert_eq!(count(&[], 0), 0, "a member that has no peers cannot vouch for itself");
+        assert_eq!(count(&[], 0), 0, "a member that has no peers cannot confirm its own key");
         assert_eq!(count(&[&[MULTI]], 1), 1);
         assert_eq!(count(&[&[MULTI]], 2), 1, "two of three");
         assert_eq!(count(&[&[MULTI]], 3), 0, "two of four");

@@ -1,6 +1,7 @@
-//! Step 5: creates and locks the data directory.
+//! Step 5 of the boot: creates and locks the data directory.
 //!
-//! Invariant: nothing in the directory is accessed before its lock is held; the lock lasts as long as the process.
+//! Invariant: no file in the directory is accessed before the lock is held, so that two processes never work on the
+//! same data.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
@@ -9,14 +10,18 @@ use std::path::{Path, PathBuf};
 use super::BootError;
 use crate::capacity::Ballast;
 
-/// A data directory that belongs to this process.
+/// A data directory that this process has locked. The lock is released when this value is dropped or the process ends.
 pub(crate) struct DataDir {
     path: PathBuf,
     _lock: File,
 }
 
 impl DataDir {
-    /// Makes the directory if it is missing, for its owner alone, and locks it.
+    /// Creates the directory if it is missing, accessible only to its owner, and locks it. If the disk is nearly full,
+    /// also deletes the ballast file to make room for the start.
+    ///
+    /// # Errors
+    /// [`BootError::Locked`] if another process holds the lock, and [`BootError::Directory`] if the file system fails.
     pub(crate) fn open(path: &Path) -> Result<Self, BootError> {
         let io = |what: &str, source| BootError::Directory {
             path: path.to_owned(),
@@ -25,7 +30,7 @@ impl DataDir {
         };
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| io("be made", error))?;
         let parent = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-        // A directory whose name is lost in a power loss would take a member's vote with it.
+        // Sync the parent, or a power loss could remove a new data directory, and the member's vote with it.
         File::open(parent).and_then(|dir| dir.sync_all()).map_err(|error| io("be synced", error))?;
         let meta = path.metadata().map_err(|error| io("be read", error))?;
         if meta.mode() & 0o077 != 0 {
@@ -48,7 +53,8 @@ impl DataDir {
         }
     }
 
-    /// The first directory of the Raft log; it moves when encryption is turned on or off.
+    /// The directory in which a new member creates its Raft log. The log moves to `raft-N` when encryption is turned on
+    /// or off, so this directory may no longer exist.
     pub(crate) fn log_dir(&self) -> PathBuf {
         self.path.join("raft")
     }
@@ -58,12 +64,12 @@ impl DataDir {
         self.path.join("audit")
     }
 
-    /// The size of its file system; 0 if the system doesn't tell.
+    /// The total size of the file system that holds the data directory, in bytes, or 0 if it can't be determined.
     pub(crate) fn disk_bytes(&self) -> u64 {
         rustix::fs::statvfs(&self.path).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
     }
 
-    /// The directory.
+    /// The path of the data directory.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }

@@ -1,41 +1,48 @@
-//! The election timeouts of a member.
+//! Derives openraft's election timeouts for one member from the option `raft.election_timeout`.
 //!
-//! openraft adds two times: after the last message from a leader, a member waits its *lease*, during which it votes for
-//! no one, and then a random timeout between `election_timeout_min` and `election_timeout_max`; the lease is
-//! `election_timeout_max`. Operators configure the total time, from which both are derived here.
+//! After the last message from a leader, openraft waits for two periods before it starts an election. The first is the
+//! leader *lease*, during which the member grants no vote; it lasts `election_timeout_max`. The second is a random
+//! timeout between `election_timeout_min` and `election_timeout_max`. Operators configure the sum of the two periods,
+//! so each is about half of the configured timeout.
 //!
-//! Members also start elections at different times: two that request votes at the same moment can split them, which
-//! delays the new leader by another timeout. The additional third of the timeout is divided into slots, one for each of
-//! [`SLOTS`] consecutive ids, and a member selects a random time within its slot, which separates members with the same
-//! slot.
+//! Elections are also staggered by member id. Two members that request votes at the same moment can split the votes,
+//! which delays the new leader by another timeout. So the period from the configured timeout to four thirds of it is
+//! divided into [`SLOTS`] slots, and a member starts its election in the slot that its id selects. The random time
+//! within the slot separates members that share a slot.
 
 use std::time::Duration;
 
-/// More than the members of a usual replica set, so that consecutive ids have their own slots.
+/// The number of time slots for elections. It exceeds the size of a usual replica set, so that members with consecutive
+/// ids get different slots.
 const SLOTS: u64 = 8;
 
-/// openraft's settings, in milliseconds.
+/// The election timeouts that one member passes to openraft, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ElectionClock {
-    /// `election_timeout_min`.
+    /// openraft's `election_timeout_min`.
     pub(super) min: u64,
-    /// `election_timeout_max`, and the lease.
+    /// openraft's `election_timeout_max`, which is also the length of the leader lease.
     pub(super) max: u64,
 }
 
 impl ElectionClock {
-    /// The timeouts of a member that starts an election `timeout` to four thirds of it after the last message.
+    /// Computes timeouts with which the member starts an election in its own slot, between `timeout` and four thirds of
+    /// `timeout` after the last message from a leader.
     pub(super) fn new(timeout: Duration, member_id: u64) -> Self {
         let timeout = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX / 2);
         let slot = timeout / 3 / SLOTS;
         let first = timeout + member_id % SLOTS * slot;
-        // A third of each slot is unused: the time to count votes before the next member starts.
+        // The last third of each slot is unused, which leaves time to count the votes before the next member starts.
+        // The range is never empty, because openraft requires `min < max`.
         let last = first + (slot * 2 / 3).max(2);
+        // The election starts between `max + min` and `max + max`, which must be `first` and `last`.
         let max = last.div_ceil(2);
         Self { min: first - max, max }
     }
 
-    /// The latest time at which this member starts an election.
+    /// The longest time that this member waits before an election, in milliseconds since the last message from a
+    /// leader: the lease plus the largest random timeout. openraft waits longer only if it knows of a peer with a newer
+    /// log.
     pub(super) fn longest(self) -> u64 {
         2 * self.max
     }
@@ -52,7 +59,7 @@ mod tests {
             for id in 8..16 {
                 let clock = ElectionClock::new(Duration::from_millis(timeout), id);
                 let first = clock.max + clock.min;
-                assert!(clock.min < clock.max, "there is something to draw: {clock:?}");
+                assert!(clock.min < clock.max, "the range of random timeouts must not be empty: {clock:?}");
                 assert!(first >= before, "{clock:?} after {before}");
                 before = clock.longest();
                 assert!(before <= timeout * 4 / 3 + 2, "{clock:?}");

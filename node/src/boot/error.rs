@@ -1,4 +1,4 @@
-//! Why a member does not start.
+//! The errors that end a member's boot, with their exit statuses and help codes.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,125 +10,125 @@ use coffer_storage::StorageError;
 
 use crate::exit::Exit;
 
-/// Why a member can't start; the message contains the solution.
+/// Why a member can't start. Where possible, the message says how to fix the problem.
 #[derive(Debug, thiserror::Error)]
 pub enum BootError {
-    /// An address cannot be listened on.
+    /// An address can't be resolved or bound.
     #[error("{option}: can't listen on {address}: {why}")]
     Bind {
-        /// The option that names it.
+        /// The configuration option that contains the address.
         option: &'static str,
-        /// The address.
+        /// The address as configured.
         address: String,
-        /// What the system says.
+        /// The error of the resolver or the operating system.
         why: String,
     },
-    /// The data directory, or a file of the boot in it.
+    /// An I/O operation has failed on the data directory, or on a file that the boot keeps there.
     #[error("{} can't {what}: {source}", path.display())]
     Directory {
         /// The directory or file.
         path: PathBuf,
-        /// What could not be done with it.
+        /// The failed operation, worded to follow "can't", such as "be read".
         what: String,
-        /// What the system says.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// Somebody else has it.
+    /// Another process holds the lock on the data directory.
     #[error("another cofferd uses {}: stop it, or use a separate directory for this member", path.display())]
     Locked {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
     },
-    /// `identity.json` cannot be understood.
+    /// `identity.json` or `restored.json` can't be parsed, or has an unsupported format.
     #[error("{}: {why}; this is not the data directory of a member, or it is corrupted", path.display())]
     Identity {
-        /// The file.
+        /// The invalid file.
         path: PathBuf,
-        /// What is wrong.
+        /// What is wrong with the file.
         why: String,
     },
-    /// The directory of another replica set.
+    /// The data directory belongs to another replica set.
     #[error(
         "{} belongs to replica set {found}, but the configuration has {configured}: set storage.data_dir \
          to this member's own directory", path.display()
     )]
     OtherCluster {
-        /// The file that shows it.
+        /// The path of the identity file.
         path: PathBuf,
-        /// The cluster that it names.
+        /// The id of the replica set in the identity file.
         found: ClusterId,
-        /// The configured one.
+        /// The id of the replica set in the configuration.
         configured: ClusterId,
     },
-    /// The directory of another member.
+    /// The data directory belongs to another member of this replica set.
     #[error(
         "{} belongs to member {found}, but the configuration has member {configured}: set storage.data_dir \
          to this member's own directory", path.display()
     )]
     OtherMember {
-        /// The file that shows it.
+        /// The path of the identity file.
         path: PathBuf,
-        /// The member that it names.
+        /// The member id in the identity file.
         found: MemberId,
-        /// The configured one.
+        /// The member id in the configuration.
         configured: MemberId,
     },
     /// The keystore is unreadable, damaged, another member's, or wrapped by another key.
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
-    /// There is data but no keystore.
+    /// An earlier start has used the data directory, but the keystore is missing.
     #[error(
         "{} is missing, and the data in this directory can't be decrypted without it: restore it from a \
          backup of this member, or replace the member under a new id with an empty directory", path.display()
     )]
     KeystoreGone {
-        /// Where it should be.
+        /// The expected path of the keystore.
         path: PathBuf,
     },
-    /// The member ran before, and its log is not there.
+    /// The keystore shows that the member has run before, but its Raft log is missing.
     #[error(
         "{} is missing, with this member's votes and acknowledged entries: restore the directory as it was \
          when the member stopped, or replace the member under a new id with an empty directory",
         path.display()
     )]
     LogGone {
-        /// Where it should be.
+        /// The expected directory of the log.
         path: PathBuf,
     },
-    /// A restore needs an empty directory.
+    /// The data directory for a restore is not empty.
     #[error("{} exists, and a restore never overwrites: use an empty data directory", path.display())]
     NotEmpty {
-        /// What is in it.
+        /// A file or directory that was found in the data directory.
         path: PathBuf,
     },
-    /// A restore was interrupted, or differs from a peer's.
+    /// A restore into the data directory was interrupted, or a peer was restored from another origin.
     #[error("{0}")]
     Restore(String),
-    /// The provider of the key cannot be set up.
+    /// The client of the key service can't be set up.
     #[error("encryption: {0}")]
     Provider(#[from] coffer_keys::cmk::ProviderError),
     /// A certificate can't be used.
     #[error(transparent)]
     Tls(#[from] coffer_tls::TlsError),
-    /// Encryption is on and no key or Region is named.
+    /// Encryption needs a customer key, but the configuration or the replica set's settings name none.
     #[error("encryption: {0}")]
     NoKey(&'static str),
-    /// What the peers remember exceeds what the directory says.
+    /// The rollback check has failed: a peer remembers a later state of this member than the data directory has.
     #[error("{0}")]
     RolledBack(#[from] crate::boot::RolledBack),
     /// The log or a database cannot be opened.
     #[error("{0}")]
     Storage(#[from] StorageError),
-    /// Raft cannot be set up.
+    /// Raft can't be built, or has stopped before the replica set was initialized.
     #[error("raft: {0}")]
     Raft(String),
-    /// A thread of the boot died.
+    /// An unexpected failure, such as a blocking task of the boot that has panicked.
     #[error("internal error: {0}")]
     Internal(String),
 }
 
 impl BootError {
-    /// The status that the process ends with.
+    /// The exit status of a process whose boot fails with this error.
     pub fn exit(&self) -> Exit {
         match self {
             Self::Bind { .. } => Exit::Ports,
@@ -144,14 +144,14 @@ impl BootError {
             Self::Provider(_) | Self::NoKey(_) | Self::Tls(_) => Exit::Config,
             Self::RolledBack(_) | Self::LogGone { .. } => Exit::RolledBack,
             Self::Storage(StorageError::Keystore(error)) => keystore_exit(error),
-            // Parts that are older than others: the same remedy as for a directory that peers remember newer.
+            // Some files in the directory are older than others. That has the same remedy as a failed rollback check.
             Self::Storage(StorageError::RolledBack { .. }) => Exit::RolledBack,
             Self::Storage(_) | Self::Raft(_) => Exit::Storage,
             Self::Internal(_) => Exit::Internal,
         }
     }
 
-    /// The page that explains it.
+    /// The code of the help page that explains this error, if there is one.
     pub fn help_code(&self) -> Option<HelpCode> {
         match self {
             Self::Keystore(error) => help::of_keystore(error),
@@ -176,6 +176,8 @@ impl BootError {
     }
 }
 
+/// The exit status for an error of the keystore. An I/O failure is a problem of the directory; any other error means
+/// that the keystore is corrupted or doesn't fit this member and its configuration.
 fn keystore_exit(error: &KeystoreError) -> Exit {
     match error {
         KeystoreError::File(FileError::Io { .. } | FileError::FailStop { .. }) => Exit::Directory,

@@ -1,13 +1,15 @@
-//! Between steps 9 and 10: enables or disables encryption for a member with data, if its leader has ordered it.
+//! Between steps 9 and 10 of the boot: changes the *form* of a member's data from unencrypted to encrypted or back, if
+//! the leader has ordered that. The member stores the order in its keystore and restarts. This module then rebuilds the
+//! log and all databases as a copy in the new form, and switches to the copy.
 //!
 //! Invariants:
-//! - The order stays in the keystore until it is executed, and one replacement of the keystore completes both: after an
-//!   interruption, the next start begins again.
-//! - Encryption is only disabled if this member's own configuration allows it.
-//! - Encryption is only enabled with the configured key, or one that a majority of the members confirms: anyone who can
-//!   write to the disk could have created an unencrypted keystore.
-//! - The keys of the new form are only used after the keystore is replaced, and the customer key is monitored from then
-//!   on.
+//! - One atomic replacement of the keystore both switches to the copy and removes the order. After an interruption the
+//!   order is therefore still there, and the next start begins again.
+//! - Encryption is turned off only if this member's own configuration allows that.
+//! - Encryption is turned on only with a customer key that is configured, trusted by an operator, or confirmed by a
+//!   majority of the members. The key's name comes from an unencrypted keystore, which anyone who can write to the disk
+//!   could have forged.
+//! - The customer key is monitored during the rebuild, and a revocation stops the rebuild.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,17 +26,26 @@ use tokio::time::{Instant, sleep};
 use super::confirm::KeyConfirmation;
 use super::{BootError, blocking};
 
-/// How often a change is prepared, where databases came and went with the recovery: the second time they do not.
+/// The maximum number of attempts at a rebuild. An attempt fails if its recovery of the log creates or drops databases,
+/// because the prepared keys then don't match. A second attempt should find nothing left to recover.
 const TRIES: u32 = 3;
 
-/// An order that this start carries out.
+/// An ordered change of encryption that is prepared, and ready for [`carry_out`].
 pub(crate) struct Ordered {
+    /// The keys of the new form, which are not in the keystore yet.
     change: FormChange,
+    /// The leader's order, as stored in the keystore.
     order: FormOrder,
 }
 
-/// Prepares the ordered change: to enable encryption, it waits until the customer key has wrapped a new master key, and
-/// returns where and when. `None` if nothing is ordered, or the configuration doesn't allow it.
+/// Prepares the change of encryption that is ordered in the keystore. To turn encryption on, waits without a time limit
+/// until the customer key has wrapped a new master key, and also returns where and when that happened.
+///
+/// Returns `None` if nothing is ordered. An order to turn encryption off that the configuration doesn't allow is
+/// cancelled, and also gives `None`.
+///
+/// # Errors
+/// The keystore can't be changed, or encryption is ordered but no customer key is named.
 pub(crate) async fn prepare(
     rotator: &Arc<Rotator>,
     policy: &Policy,
@@ -43,7 +54,7 @@ pub(crate) async fn prepare(
     let Some(order) = keyring.pending_form_change() else { return Ok(None) };
     if order.encryption {
         rotator.rebuilds(keyring);
-        let (change, unsealing) = seal(rotator, policy, keyring, order).await?;
+        let (change, unsealing) = wrap_new_master_key(rotator, policy, keyring, order).await?;
         return Ok(Some((Ordered { change, order }, Some(unsealing))));
     }
     if !may_turn_off(rotator.keys.access.config()) {
@@ -52,6 +63,7 @@ pub(crate) async fn prepare(
              (encryption.allow_off)"
         );
         let keyring = keyring.clone();
+        // Ordering the form that the data already has cancels the pending order.
         blocking(move || keyring.order_form_change(true, 0)).await??;
         return Ok(None);
     }
@@ -60,7 +72,7 @@ pub(crate) async fn prepare(
     Ok(Some((Ordered { change, order }, None)))
 }
 
-/// Stops a rebuild that is no longer needed.
+/// Sets its flag when it is dropped. That stops a rebuild on a blocking thread, which dropping a future can't cancel.
 struct StopOnDrop(Arc<AtomicBool>);
 
 impl Drop for StopOnDrop {
@@ -69,7 +81,11 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Rebuilds everything in the form that was ordered, and switches.
+/// Rebuilds the log and all databases in the ordered form, switches to the copy, and updates the member's status.
+/// Returns `keyring`, which has the keys of the new form from then on. Dropping the future stops the rebuild.
+///
+/// # Errors
+/// The rebuild fails, for example because the disk has no room for the copy, or preparing it again fails.
 pub(crate) async fn carry_out(
     rotator: &Arc<Rotator>,
     policy: &Policy,
@@ -88,7 +104,7 @@ pub(crate) async fn carry_out(
         let options = options.clone();
         let old = keyring.clone();
         let stopped = Arc::new(AtomicBool::new(false));
-        // A boot that is abandoned, because the customer's key was taken away, takes the rebuild with it.
+        // If the boot is abandoned, for example because the customer key was revoked, the rebuild must stop too.
         let _guard = StopOnDrop(stopped.clone());
         match blocking(move || rebuild_form(&options, old, change, &stopped)).await? {
             Ok(_) => {
@@ -100,7 +116,8 @@ pub(crate) async fn carry_out(
                     "the data has been rebuilt"
                 );
             }
-            // Recovery has created or dropped databases according to the log; apply that here too.
+            // The rebuild first recovers the log, which has created or dropped databases. Prepare the change again, so
+            // that it has a key for each current database.
             Err(StorageError::Keystore(KeystoreError::FormStale)) if tries > 1 => {
                 tries -= 1;
                 next = prepare(rotator, policy, &keyring).await?.map(|(ordered, _)| ordered);
@@ -111,7 +128,7 @@ pub(crate) async fn carry_out(
     match keyring.wrap_info() {
         Some(wrap) => rotator.keys.access.rewrapped(wrap),
         None => {
-            // There is no key left to lose.
+            // Encryption is now off, so stop monitoring the customer key and clear any concern about it.
             rotator.turned_off();
             rotator.member.concern(Concern::Key, None);
         }
@@ -121,8 +138,10 @@ pub(crate) async fn carry_out(
     Ok(keyring)
 }
 
-/// Has the customer's key wrap a new master key. Asks until it does.
-async fn seal(
+/// Prepares the change that turns encryption on: confirms the customer key, and has KMS wrap a new master key with it.
+/// Retries with growing pauses until both succeed, and shows the member as sealed meanwhile. Returns the change, and
+/// where and when KMS was used.
+async fn wrap_new_master_key(
     rotator: &Arc<Rotator>,
     policy: &Policy,
     keyring: &Keyring,
@@ -130,15 +149,15 @@ async fn seal(
 ) -> Result<(FormChange, Unsealing), BootError> {
     let mut pause = policy.retry_min;
     loop {
-        let (cmk, regions) = key(rotator)?;
-        let reason = match confirmed(rotator, policy, &cmk).await {
+        let (cmk, regions) = key_and_regions(rotator)?;
+        let reason = match is_confirmed(rotator, policy, &cmk).await {
             false => format!(
                 "the data must be encrypted under {cmk}, which is not the configured key, and too few \
                  members confirm it as the replica set's; retrying [{}]",
                 help_codes::OTHER_KEY
             ),
-            true => match ask(rotator, keyring, order, &cmk, &regions).await? {
-                Ok(sealed) => return Ok(sealed),
+            true => match try_regions(rotator, keyring, order, &cmk, &regions).await? {
+                Ok(prepared) => return Ok(prepared),
                 Err(reason) => reason,
             },
         };
@@ -148,13 +167,16 @@ async fn seal(
     }
 }
 
-fn key(rotator: &Rotator) -> Result<(KeyName, Vec<Region>), BootError> {
+/// Returns the customer key and its Regions according to the current key settings. Fails if no key is named.
+fn key_and_regions(rotator: &Rotator) -> Result<(KeyName, Vec<Region>), BootError> {
     let key = &rotator.keys.access;
     let cmk = key.cmk().ok_or(BootError::NoKey("the replica set's settings contain no key"))?;
     Ok((cmk, key.regions()))
 }
 
-async fn confirmed(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bool {
+/// Whether the data may be encrypted under `cmk`: it is the configured key, an operator has trusted it, or a majority
+/// of the members names it.
+async fn is_confirmed(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bool {
     let key = &rotator.keys.access;
     if key.config().cmk().into_iter().chain(key.trusted()).any(|own| own.is_same_key(cmk)) {
         return true;
@@ -164,9 +186,12 @@ async fn confirmed(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bo
     confirm.named_by_peers().await.iter().any(|named| named.is_same_key(cmk))
 }
 
-/// Tries each Region, home Region first; the next one only if the previous one is unreachable. The inner error is a
-/// reason for display.
-async fn ask(
+/// Tries once to have `cmk` wrap a new master key. Starts with the home Region, and goes on to the next of `regions`
+/// only if the previous one is unreachable, so that no Region bypasses a denial.
+///
+/// The inner error describes the first failure for the member's status, and the caller retries. The outer error is a
+/// failure of the keystore, which ends the boot.
+async fn try_regions(
     rotator: &Rotator,
     keyring: &Keyring,
     order: FormOrder,
@@ -187,7 +212,7 @@ async fn ask(
         let error = match FormChange::to_sealed(keyring, params, kms.as_ref(), order.round).await {
             Ok(change) => {
                 rotator.keys.access.use_region(region);
-                // The key is monitored from here on, also during the rebuild; the monitor needs a wrapped key.
+                // The monitor of the customer key also runs during the rebuild, and needs the new wrap for its probes.
                 if let Some(wrap) = change.wrap_info() {
                     rotator.keys.access.rewrapped(wrap);
                 }
@@ -203,6 +228,6 @@ async fn ask(
             break;
         }
     }
-    let said = first.unwrap_or_else(|| "no Region is configured".to_owned());
-    Ok(Err(format!("can't use the customer key to encrypt the data yet; retrying ({said})")))
+    let reason = first.unwrap_or_else(|| "no Region is configured".to_owned());
+    Ok(Err(format!("can't use the customer key to encrypt the data yet; retrying ({reason})")))
 }

@@ -1,12 +1,14 @@
-//! Step 6: `identity.json`, which identifies the owner of the data directory.
+//! Steps 6 and 10 of the boot: checks and writes `identity.json`, which names the replica set and the member that own
+//! the data directory.
 //!
 //! ```text
 //! identity.json, one line of JSON, mode 0600, nothing secret in it
 //! {"format":1,"cluster_id":UUID,"member_id":N}
 //! ```
 //!
-//! It is written once, after the customer key was verified, and never changed. It allows a clear error message; a
-//! forged one is detected by the keystore, which contains both ids, protected by its MAC.
+//! The file is written once, after the customer key was verified, and never changed. Its purpose is a clear error
+//! message when a member is started on the wrong directory. It is not authenticated. Forging it gains nothing, because
+//! an encrypted keystore contains both ids under its MAC.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,12 +19,13 @@ use serde::{Deserialize, Serialize};
 
 use super::BootError;
 
-/// The version that is written, and the only one that is read.
+/// The version of the file's format. Files with any other version are refused.
 const FORMAT: u32 = 1;
 
-/// Largest file read, in bytes; a whole one has fewer than 200.
+/// The limit on the size of the file when it is read, in bytes. A valid file has fewer than 200.
 const MAX_LEN: u64 = 4096;
 
+/// The content of `identity.json`.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Identity {
@@ -31,18 +34,22 @@ struct Identity {
     member_id: MemberId,
 }
 
-/// The file of a data directory.
+/// Reads and writes the `identity.json` of one data directory.
 pub(crate) struct IdentityFile {
     path: PathBuf,
 }
 
 impl IdentityFile {
-    /// The file in `data_dir`.
+    /// Refers to the identity file in `data_dir`, which need not exist yet.
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self { path: data_dir.join("identity.json") }
     }
 
-    /// Whether the directory was this member's before; refuses one of another.
+    /// Checks that the data directory doesn't belong to another member. Returns true if the file names this `cluster`
+    /// and `member`, and false if there is no file yet.
+    ///
+    /// # Errors
+    /// The file names another replica set or member, is invalid, or can't be read.
     pub(crate) fn check(&self, cluster: &ClusterId, member: MemberId) -> Result<bool, BootError> {
         let Some(found) = self.read()? else { return Ok(false) };
         if found.cluster_id != *cluster {
@@ -62,7 +69,10 @@ impl IdentityFile {
         Ok(true)
     }
 
-    /// Writes it, whole or not at all.
+    /// Writes the file durably and atomically, so that a crash leaves either the complete file or none.
+    ///
+    /// # Errors
+    /// The disk fails.
     pub(crate) fn write(&self, cluster: &ClusterId, member: MemberId) -> Result<(), BootError> {
         let identity = Identity { format: FORMAT, cluster_id: cluster.clone(), member_id: member };
         let mut text = serde_json::to_vec(&identity).expect("ids are numbers and strings");
@@ -76,6 +86,7 @@ impl IdentityFile {
         written.map_err(|error| self.io("be written", error))
     }
 
+    /// Reads and parses the file. Returns `None` if it doesn't exist.
     fn read(&self) -> Result<Option<Identity>, BootError> {
         let read = machine_disk().read(&self.path, MAX_LEN).map_err(|error| self.io("be read", error))?;
         let Some(bytes) = read else { return Ok(None) };
@@ -89,6 +100,7 @@ impl IdentityFile {
         Ok(Some(identity))
     }
 
+    /// Builds the error for a failed operation on the file. `what` completes "can't", as in "be read".
     fn io(&self, what: &str, source: io::Error) -> BootError {
         BootError::Directory { path: self.path.clone(), what: what.to_owned(), source }
     }

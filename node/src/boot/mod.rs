@@ -1,27 +1,29 @@
-//! The start of a member, in numbered steps:
+//! The boot of a member: everything from the start of the process until the member serves. Comments elsewhere refer to
+//! the steps by these numbers.
 //!
-//! | step | what | where |
+//! | step | what happens | where |
 //! | --- | --- | --- |
-//! | 1, 2 | arguments, configuration | `program` |
-//! | 3 | logging, panic handling, process limits | `program` |
-//! | 4 | ports bound | [`Ports`] |
-//! | 5 | data directory created and locked | [`DataDir`] |
-//! | 6 | identity checked | [`IdentityFile`] |
-//! | 7 | calls answered: status, health, peers' questions | `server` |
-//! | 8, 9 | keystore read and confirmed, the customer key verified, master key unwrapped or created | [`Unseal`] |
-//! | | encryption enabled or disabled for all data, if ordered | `form` |
-//! | 10 | the key monitored from here on; identity written, once | [`IdentityFile`] |
-//! | 11 | log opened: from here on peers are answered | `LogStore` |
-//! | 12 | peers asked what they remember of this member, and what they were restored from | [`Peers`], `origin` |
-//! | 13 | incarnation increased; its key shown to peers, and theirs loaded | `Keyring`, `PeerTrust` |
-//! | 14 | databases recovered | `Engine` |
-//! | 15, 16 | Raft set up, services connected, Raft started | `raft` |
-//! | 17 | a new replica set initialized | `raft` |
+//! | 1, 2 | parse the arguments and load the configuration | `program` |
+//! | 3 | set up logging, panic handling and process limits | `program` |
+//! | 4 | bind the ports | [`Ports`] |
+//! | 5 | create and lock the data directory | [`DataDir`] |
+//! | 6 | check that the directory belongs to this member | [`IdentityFile`] |
+//! | 7 | start to answer the calls that need no data, such as status and health | `server` |
+//! | 8, 9 | confirm and probe the keystore's customer key, then unwrap or create the master key | [`Unseal`] |
+//! | | encrypt or decrypt all data, if the leader has ordered that | `form` |
+//! | 10 | write the identity file, at the first start only | [`IdentityFile`] |
+//! | 11 | open the Raft log, after which the rollback checks of peers are answered | `LogStore` |
+//! | 12 | run the rollback check, and compare restore origins with the peers | [`Peers`], `origin` |
+//! | 13 | increment the incarnation, and load the keys that authenticate members | `Keyring`, `PeerTrust` |
+//! | 14 | recover the databases | `Engine` |
+//! | 15, 16 | build Raft, start it, and give the services access to it | `raft` |
+//! | 17 | initialize the replica set, if it is new | `raft` |
 //!
 //! Invariants:
-//! - After a failed step, the next start can continue.
-//! - While keys are in memory, the customer key is monitored: a revocation stops a starting member like a serving one.
-//! - Before step 11 no data is readable; before step 16 this member neither votes nor acknowledges entries.
+//! - A failed step leaves the data directory in a state from which the next start can continue.
+//! - The customer key is monitored from the end of step 9, when the keys are in memory. So a revocation stops a
+//!   starting member just as it stops a serving one.
+//! - Before step 11 no data can be read. Before step 16 this member neither votes nor acknowledges entries.
 
 mod confirm;
 mod data_dir;
@@ -64,7 +66,7 @@ pub(crate) use origin::Origin;
 pub(crate) use ports::Ports;
 pub use rollback_check::RolledBack;
 
-/// A member that runs.
+/// The running parts of a member that has completed its boot.
 pub(crate) struct Running {
     pub(crate) raft: Raft,
     pub(crate) engine: Arc<Engine>,
@@ -72,8 +74,14 @@ pub(crate) struct Running {
     pub(crate) checkpointer: CheckpointerHandle,
 }
 
-/// Steps 10 to 17, with the keys of steps 8 and 9. Runs until the member serves, however long its peers are silent;
-/// dropping the future abandons the boot.
+/// Runs steps 10 to 17 of the boot with the `keyring` from [`open_keyring`], after carrying out the change of
+/// encryption in `ordered`, if any. `known` says that an earlier start has used the data directory.
+///
+/// Waits for the peers without a time limit. Dropping the future abandons the boot.
+///
+/// # Errors
+/// The data directory was rolled back, has lost its log, or was restored from another origin than a peer's. Also if the
+/// disk fails, or the log, the databases or Raft can't be opened.
 pub(crate) async fn bring_up(
     rotator: &Arc<Rotator>,
     config: &Config,
@@ -91,14 +99,15 @@ pub(crate) async fn bring_up(
         }
         None => keyring,
     };
-    // Step 10: only now, so that a directory gets its identity after its key was verified.
+    // Step 10. The identity is written only now, so that a first start with an unusable key doesn't claim the
+    // directory. A directory with an identity but no keystore would be refused at the next start.
     if !known {
         identity.write(&ids.cluster_id, ids.member_id)?;
     }
     keys.enter(MemberState::Recovering, "opening the log");
-    // Step 11.
-    // Every start opens the log before it is counted, so a member that was counted has one. Opened without its files, the
-    // log would be a new one, which forgot every vote.
+    // Step 11. Every start opens the log before it increments the incarnation, so a member with an incarnation above 0
+    // must have a log. If the files are missing, `LogStore::open` would create an empty log, and the member would
+    // forget its votes.
     if keyring.incarnation().0 > 0 && !LogStore::exists(&options, &keyring)? {
         return Err(BootError::LogGone { path: options.raft_dir(keyring.raft_generation()) });
     }
@@ -121,7 +130,8 @@ pub(crate) async fn bring_up(
     peers.ask_majority().await?;
     Origin::new(&options.data_dir).read()?.compare(&keys.member, &log).await?;
     let starts_set = !started && is_first(config) && peers.ask_to_start_set().await?;
-    // Step 13: after the question, because the answers are compared with what was; before Raft, because a vote carries it.
+    // Step 13. This must follow the rollback check, which compares the peers' records with the previous incarnation. It
+    // must precede Raft, whose messages carry the new incarnation to the peers.
     let incarnation = {
         let keyring = keyring.clone();
         blocking(move || keyring.next_incarnation()).await??
@@ -140,6 +150,7 @@ pub(crate) async fn bring_up(
         let log = log.clone();
         blocking(move || Engine::recover(&options, &keyring, &log)).await??
     };
+    // This must precede the checkpointer, which could otherwise purge entries that backups have not shipped yet.
     coffer_backup::hold_log(&engine, &(&config.backup).into());
     // Steps 15 and 16.
     let raft = raft::build(&keys.member, &config.cluster, &config.raft, log.clone(), engine.clone()).await?;
@@ -152,10 +163,11 @@ pub(crate) async fn bring_up(
     Ok(Running { raft, engine, log, checkpointer })
 }
 
-/// What a member with encryption off says at its start and in its status.
+/// The warning that a member with encryption off logs at its start and shows in its status.
 const OFF: &str = "encryption is off: all data is written unencrypted";
 
-/// Other members can't reach a member that moved until the replica set knows its new address.
+/// Raises a concern in the member's status if its configured address differs from its address in the stored membership.
+/// Peers dial the stored address, so they can't reach a member that has moved until the membership is updated.
 fn check_address(keys: &Keys, log: &LogStore) {
     let identity = keys.member.identity();
     let stored = log.known_membership();
@@ -171,24 +183,32 @@ fn check_address(keys: &Keys, log: &LogStore) {
     }
 }
 
-/// The member that starts the replica set: the configured one with the lowest id.
+/// Whether this member is the one that initializes a new replica set: the configured member with the lowest id.
 fn is_first(config: &Config) -> bool {
     config.cluster.members.iter().map(|member| member.id).min() == Some(config.cluster.member_id)
 }
 
-/// The keys of a member, after steps 8 and 9.
+/// The result of steps 8 and 9: the member's keys, ready for use.
 pub(crate) struct Opened {
     pub(crate) keyring: Keyring,
-    /// When and in which Region the customer key was used: it is monitored from then on. `None` with encryption off.
+    /// When and in which Region the customer key was used, which is the starting point for monitoring that key. `None`
+    /// if encryption is off and stays off.
     pub(crate) unsealing: Option<Unsealing>,
-    /// A change of form that this start carries out.
+    /// The prepared change that turns encryption on or off during this start, if the leader has ordered one.
     pub(crate) ordered: Option<Ordered>,
 }
 
-/// Steps 8 and 9. Runs until the customer key is available, however long the member is sealed.
+/// Runs steps 8 and 9 of the boot: opens the keystore, or creates it at the first start, and prepares any ordered
+/// change of encryption. `known` says that an earlier start has used the data directory, so a keystore must exist.
+/// While the customer key is unavailable, the member stays sealed and this function waits without a time limit.
 ///
-/// The keystore determines whether a member's data is encrypted; the configuration determines it at the first start,
-/// and whether an unencrypted keystore is accepted, since anyone who can write to the disk could create one.
+/// An existing keystore determines whether the member's data is encrypted; `encryption.enabled` decides that only for a
+/// new keystore. But an unencrypted keystore is accepted only if the configuration allows it, because anyone who can
+/// write to the disk could have created one.
+///
+/// # Errors
+/// The keystore is missing although the directory is `known`, can't be read or written, is corrupted, belongs to
+/// another member, or is unencrypted against the configuration. Also if encryption needs a key and none is named.
 pub(crate) async fn open_keyring(
     rotator: &Arc<Rotator>,
     config: &Config,
@@ -212,7 +232,8 @@ pub(crate) async fn open_keyring(
     let policy = config.health.policy();
     let (keyring, unsealing) = if stored.unwrap_or(config.encryption.enabled) {
         warn_of_form(keys, true);
-        // Its file may still say off, from before the replica set was encrypted.
+        // The status starts from the configuration, which may still say that encryption is off if the replica set was
+        // encrypted later.
         keys.set_kms_status(|status| *status = KmsStatus::new(&keys.access, true));
         let unseal = Unseal { keys: keys.clone(), policy, keystore: path };
         let Unsealed { keyring, unsealing } = unseal.until_unsealed(known).await?;
@@ -229,7 +250,9 @@ pub(crate) async fn open_keyring(
     })
 }
 
-/// Removes unencrypted copies left by a change of encryption, even while the member is sealed.
+/// Deletes any unencrypted copy of the data that an interrupted change of encryption has left behind. `path` is that of
+/// the encrypted keystore. This needs no key and runs before unsealing, because the customer key may never be available
+/// again.
 fn remove_readable(path: &Path, ids: &MemberIdentity, options: &StorageOptions) -> Result<(), BootError> {
     let Some(sealed) = SealedKeystore::open(path, &ids.cluster_id, ids.member_id)? else { return Ok(()) };
     let (generation, log, ordered) = sealed.form();
@@ -237,7 +260,8 @@ fn remove_readable(path: &Path, ids: &MemberIdentity, options: &StorageOptions) 
     Ok(remove_clear_copies(options, generation, log, turning_off)?)
 }
 
-/// Makes the warnings those of encrypted data, or of unencrypted data.
+/// Sets or withdraws the warnings in the member's status that depend on whether its data is encrypted: that encryption
+/// is off, and that the customer key is only a local file.
 fn warn_of_form(keys: &Keys, is_encrypted: bool) {
     if is_encrypted {
         keys.member.withdraw_warning(OFF)
@@ -247,7 +271,8 @@ fn warn_of_form(keys: &Keys, is_encrypted: bool) {
     warn_of_local(keys, is_encrypted);
 }
 
-/// Has the status say which form the data have.
+/// Updates the member's warnings and KMS status to show whether `keyring` encrypts the data, and under which customer
+/// key.
 fn show_form(keys: &Keys, keyring: &Keyring) {
     warn_of_form(keys, keyring.encryption_enabled());
     let provider = keys.access.provider_name();
@@ -263,6 +288,8 @@ fn show_form(keys: &Keys, keyring: &Keyring) {
     });
 }
 
+/// Opens the keystore of a member with encryption off and applies the key settings cached in it. Creates the keystore
+/// if it is missing, unless the directory is `known` from an earlier start.
 async fn open_plain(keys: &Arc<Keys>, config: &Config, known: bool) -> Result<Keyring, BootError> {
     tracing::warn!("{OFF}");
     let path = config.storage.keystore();
@@ -278,6 +305,7 @@ async fn open_plain(keys: &Arc<Keys>, config: &Config, known: bool) -> Result<Ke
     Ok(keyring)
 }
 
+/// Derives the options of the storage layer from the configuration, the memory budget and the size of the disk.
 pub(crate) fn storage_options(config: &Config, data_dir: &DataDir) -> StorageOptions {
     let storage = &config.storage;
     let mut options = StorageOptions::new(data_dir.path());
@@ -296,7 +324,8 @@ pub(crate) fn storage_options(config: &Config, data_dir: &DataDir) -> StorageOpt
     options
 }
 
-/// Runs blocking disk operations on their own thread.
+/// Runs `call` on a thread for blocking work, so that disk operations don't stall the async runtime. Fails if `call`
+/// panics or the runtime shuts down first.
 async fn blocking<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> Result<T, BootError> {
     tokio::task::spawn_blocking(call).await.map_err(|error| BootError::Internal(error.to_string()))
 }

@@ -1,12 +1,14 @@
-//! What a data directory was restored from, and step 12 of a restored member's first start.
+//! Records the *origin* of a restored data directory, a text that identifies the restored state, and compares it with
+//! the origins of the peers in step 12 of the boot.
 //!
 //! ```text
 //! RESTORING        exists while `cofferd restore` writes
 //! restored.json    {"format":1,"origin":TEXT,"log_index":N}; nothing secret in it
 //! ```
 //!
-//! Raft takes equal log ids for equal data, and can't see what is before them. So a restored member's log gets no entry
-//! before all its peers have said that they were restored from the same origin, or not at all.
+//! Raft assumes that members with equal log ids have equal data. Members that were restored from different states can
+//! have equal log ids, and Raft would never notice that their data differs. So a restored member starts Raft only after
+//! every peer has answered that it has the same origin, or was not restored at all.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,25 +25,26 @@ use super::BootError;
 const RESTORING: &str = "RESTORING";
 const RESTORED: &str = "restored.json";
 
-/// What may be in a directory that counts as empty.
+/// The names that a directory may contain and still count as empty for a restore.
 const IGNORED: [&str; 2] = ["LOCK", "lost+found"];
 
-/// Largest file read, in bytes: the ids of a thousand databases fit.
+/// The limit on the size of `restored.json` when it is read, in bytes. The ids of a thousand databases fit.
 const MAX_LEN: u64 = 64 << 10;
 
-/// The pause before a silent peer is asked again.
+/// The pause before the peers that have not answered are asked again.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The content of `restored.json`; the default for a directory that was not restored.
+/// The content of `restored.json`. The default value represents a directory that was not restored.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Restored {
     format: u32,
+    /// Identifies the state that was restored. Empty if the directory was not restored.
     pub(crate) origin: String,
-    /// The last entry of its log after the restore.
+    /// The index of the last log entry when the restore ended. A later entry shows that Raft has run since.
     log_index: u64,
 }
 
-/// The files of a data directory.
+/// Reads and writes the files `RESTORING` and `restored.json` in the data directory with this path.
 pub(crate) struct Origin(PathBuf);
 
 impl Origin {
@@ -49,7 +52,11 @@ impl Origin {
         Self(data_dir.to_owned())
     }
 
-    /// Marks an empty directory, or empties one whose restore was interrupted.
+    /// Prepares the directory for a restore, and creates the marker `RESTORING`, which keeps a member from starting on
+    /// partial data. If the marker exists already, deletes what the interrupted restore has written.
+    ///
+    /// # Errors
+    /// [`BootError::NotEmpty`] if the directory has other files and no marker. Also if the disk fails.
     pub(crate) fn begin_restore(&self) -> Result<(), BootError> {
         let disk = machine_disk();
         let names = disk.list(&self.0).map_err(|error| self.io("be read", error))?;
@@ -68,6 +75,11 @@ impl Origin {
         marked.map_err(|error| self.io("be written", error))
     }
 
+    /// Completes a restore: records its `origin` and the index of the last log entry, and removes the marker
+    /// `RESTORING`. The record is made durable first, so that no crash leaves restored data with neither file.
+    ///
+    /// # Errors
+    /// The disk fails.
     pub(crate) fn end_restore(&self, origin: &str, log_index: u64) -> Result<(), BootError> {
         let text = serde_json::to_vec(&Restored { format: 1, origin: origin.to_owned(), log_index })
             .expect("it has only text keys");
@@ -79,7 +91,10 @@ impl Origin {
             .map_err(|error| self.io("be written", error))
     }
 
-    /// Refuses a directory whose restore was interrupted.
+    /// Reads `restored.json`. Returns an empty origin if the directory was not restored.
+    ///
+    /// # Errors
+    /// A restore into the directory was interrupted, or the file is invalid or can't be read.
     pub(crate) fn read(&self) -> Result<Restored, BootError> {
         if self.0.join(RESTORING).exists() {
             return Err(BootError::Restore(format!(
@@ -95,13 +110,19 @@ impl Origin {
         serde_json::from_slice(&bytes).map_err(|error| BootError::Identity { path, why: error.to_string() })
     }
 
+    /// Builds the error for a failed operation on the directory. `what` completes "can't", as in "be read".
     fn io(&self, what: &str, source: std::io::Error) -> BootError {
         BootError::Directory { path: self.0.clone(), what: what.to_owned(), source }
     }
 }
 
 impl Restored {
-    /// Asks all peers, however long that takes, unless Raft has run since the restore.
+    /// Checks that no peer was restored from another origin than this member, and waits without a time limit until
+    /// every peer has answered. Does nothing if this member was not restored, or if its log has grown since the
+    /// restore, which shows that an earlier start has passed this check.
+    ///
+    /// # Errors
+    /// [`BootError::Restore`] if a peer has another origin.
     pub(crate) async fn compare(&self, member: &Member, log: &LogStore) -> Result<(), BootError> {
         if self.origin.is_empty() || log.last_log_id().is_some_and(|last| last.index > self.log_index) {
             return Ok(());

@@ -1,7 +1,8 @@
-//! Step 12: asks the peers what they remember of this member, before Raft starts.
+//! Step 12 of the boot: asks the peers what they remember of this member, before Raft starts. This module does the I/O
+//! of the rollback check, and `rollback_check` judges the answers.
 //!
-//! They answer as soon as their logs are open, without a leader or a majority, so that a cold start of a whole replica
-//! set can't deadlock.
+//! A peer answers as soon as its log is open, and needs neither a leader nor a majority for that. So the members of a
+//! replica set that all start at once don't wait for each other forever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,21 +20,26 @@ use super::BootError;
 use super::rollback_check::{RollbackCheck, RollbackVerdict, StartSet};
 use crate::config::ClusterSection;
 
-/// The minimum interval between rounds, to avoid a busy loop if peers refuse connections.
+/// The minimum interval between rounds of questions, which avoids a busy loop if peers refuse connections.
 const MIN_ROUND: Duration = Duration::from_millis(200);
 
-/// The peers of a starting member, and how to query them.
+/// Runs the rollback check of a starting member against its peers.
 pub(crate) struct Peers {
     member: Arc<Member>,
+    /// The addresses of the peers to ask, by id.
     addresses: BTreeMap<u64, String>,
+    /// The timeout of each call (`raft.recall_timeout`).
     limit: Duration,
     log: LogStore,
     rule: RollbackCheck,
+    /// The earliest start of the next round of questions. `None` before the first round.
     next_round: Option<Instant>,
 }
 
 impl Peers {
-    /// The other voters: those of the membership that the log knows, or, before there is one, the configured members.
+    /// Prepares the rollback check. The peers to ask are the other voters in the membership that `log` has stored, or
+    /// the configured members if it has none. `incarnation` is the value before this start increments it, and `limit`
+    /// is the timeout of each call.
     pub(crate) fn new(
         member: Arc<Member>,
         log: &LogStore,
@@ -57,19 +63,26 @@ impl Peers {
         Self { member, addresses, limit, log: log.clone(), rule, next_round: None }
     }
 
-    /// Asks until the answers make a majority with this member.
+    /// Asks the peers until those that have answered are a majority together with this member. There is no time limit.
+    ///
+    /// # Errors
+    /// [`BootError::RolledBack`] if a peer remembers a later state of this member than the data directory has.
     pub(crate) async fn ask_majority(&mut self) -> Result<(), BootError> {
         while let RollbackVerdict::Ask(silent) = self.rule.verdict() {
             self.round(
                 &silent,
-                "waiting for a majority, including this member, to report what it remembers of it",
+                "the rollback check needs answers from a majority of the members, including this one",
             )
             .await?;
         }
         Ok(())
     }
 
-    /// Asks until every peer has said that there is no replica set yet, or one that there is. True: this member starts it.
+    /// Finds out whether this member must initialize a new replica set. Returns true when every peer has answered that
+    /// none exists, and false as soon as one answer shows that it does. There is no time limit.
+    ///
+    /// # Errors
+    /// [`BootError::RolledBack`] if a peer remembers a later state of this member than the data directory has.
     pub(crate) async fn ask_to_start_set(&mut self) -> Result<bool, BootError> {
         loop {
             match self.rule.may_start_set() {
@@ -89,6 +102,8 @@ impl Peers {
         }
     }
 
+    /// Asks all peers in `silent` concurrently, once, and records their answers. The member's status shows whom it
+    /// waits for, and `why`. A failed call is only logged; an answer that reveals a rollback is an error.
     async fn round(&mut self, silent: &[u64], why: &str) -> Result<(), BootError> {
         if let Some(next) = self.next_round {
             sleep_until(next).await;
@@ -106,16 +121,18 @@ impl Peers {
         for (peer, answer) in join_all(asked).await {
             match answer {
                 Ok((answer, feature)) => {
-                    // So the first leader of a new replica set knows it before its first command.
+                    // Record the peer's feature version, so that the first leader of a new replica set knows which
+                    // features all members support before it proposes its first command.
                     self.log.peer_memory().note_feature(peer, feature);
                     self.rule.heard(peer, &answer)?;
                 }
-                Err(error) => tracing::debug!(peer, %error, "no response"),
+                Err(error) => tracing::debug!(peer, %error, "a peer did not answer the rollback check"),
             }
         }
         Ok(())
     }
 
+    /// Describes `peer` for the member's status, with its address if that is known.
     fn name(&self, peer: u64) -> String {
         match self.addresses.get(&peer) {
             Some(address) => format!("member {peer} at {address}"),
@@ -124,6 +141,7 @@ impl Peers {
     }
 }
 
+/// The addresses of the voters, by id, in the last membership that `log` has stored. Empty if it has none.
 fn voters(log: &LogStore) -> BTreeMap<u64, String> {
     let Some(stored) = log.known_membership() else { return BTreeMap::new() };
     let membership = stored.membership();

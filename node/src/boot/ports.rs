@@ -1,4 +1,5 @@
-//! Step 4: the ports, bound before any serious work, so that a second member on the same address is noticed at once.
+//! Step 4 of the boot: binds the member's ports. This precedes all slow work, so that a second member on the same
+//! address fails at once.
 
 use std::net::SocketAddr;
 
@@ -8,16 +9,19 @@ use tokio::net::TcpListener;
 use super::BootError;
 use crate::config::{Config, resolve};
 
-/// The sockets of a member.
+/// The listening sockets of a member.
 pub(crate) struct Ports {
-    /// Clients and peers.
+    /// The main port for clients and peers, and the ports of `listen.horizons`.
     pub(crate) services: Listeners,
-    /// Metrics, where they are served.
+    /// The port for metrics and health checks over HTTP. `None` if `metrics.address` is empty.
     pub(crate) metrics: Option<TcpListener>,
 }
 
 impl Ports {
-    /// Binds them.
+    /// Binds all ports that `config` names.
+    ///
+    /// # Errors
+    /// [`BootError::Bind`] if an address can't be resolved or bound.
     pub(crate) async fn bind(config: &Config) -> Result<Self, BootError> {
         let mut services = Listeners::from(bind("listen.address", config.listen_address()).await?);
         for horizon in &config.listen.horizons {
@@ -31,6 +35,8 @@ impl Ports {
     }
 }
 
+/// Resolves `address` and listens on the first of its socket addresses that can be bound. `option` is the name of the
+/// configuration option, for the error message.
 async fn bind(option: &'static str, address: &str) -> Result<TcpListener, BootError> {
     let refuse = |why: String| BootError::Bind { option, address: address.to_owned(), why };
     let owned = address.to_owned();

@@ -1,4 +1,4 @@
-//! Steps 15 to 17: Raft is set up, its services can answer, and it runs; a new replica set is started.
+//! Steps 15 to 17 of the boot: builds Raft, starts it, and initializes the replica set if that is new.
 
 use std::sync::Arc;
 
@@ -11,6 +11,8 @@ use super::BootError;
 use super::election_clock::ElectionClock;
 use crate::config::{ClusterSection, RaftSection};
 
+/// Derives Raft's timings from the `[raft]` section. The election timeouts depend on the member's `id`, so that members
+/// don't start elections at the same time.
 fn times(raft: &RaftSection, id: u64) -> RaftTimes {
     let clock = ElectionClock::new(raft.election_timeout.0, id);
     RaftTimes {
@@ -22,7 +24,10 @@ fn times(raft: &RaftSection, id: u64) -> RaftTimes {
     }
 }
 
-/// Sets Raft up; it does not run yet.
+/// Builds the member's Raft on `log` and `engine`, without starting its tasks. [`run`] starts them.
+///
+/// # Errors
+/// openraft rejects the options, or can't read its initial state from storage.
 pub(crate) async fn build(
     member: &Arc<Member>,
     cluster: &ClusterSection,
@@ -38,7 +43,8 @@ pub(crate) async fn build(
         .map_err(|error| BootError::Raft(error.to_string()))
 }
 
-/// Services are ready before Raft starts, so that vote requests can be answered.
+/// Starts Raft's tasks and the task for early elections, and then gives the member's services access to Raft and the
+/// data. From then on the member answers the Raft calls of its peers and the requests of clients.
 pub(crate) fn run(
     member: &Arc<Member>,
     section: &RaftSection,
@@ -55,7 +61,11 @@ pub(crate) fn run(
     );
 }
 
-/// Starts the replica set from the configured members.
+/// Initializes a new replica set whose voters are the configured members. Does nothing if this member already belongs
+/// to a replica set.
+///
+/// # Errors
+/// Raft has stopped.
 pub(crate) async fn start_set(raft: &Raft, cluster: &ClusterSection) -> Result<(), BootError> {
     let members = cluster.members.iter().map(|member| (member.id, member.address.clone())).collect();
     coffer_replica::start_set(raft, members).await.map_err(|error| BootError::Raft(error.to_string()))

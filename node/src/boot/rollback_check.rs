@@ -1,10 +1,16 @@
-//! Decides whether a member may start, from its peers' memory of it. Pure code.
+//! The rollback check, which decides from the peers' answers whether a member may start. This module does no I/O;
+//! `peers` sends the questions.
+//!
+//! A member whose data directory was lost or replaced by an older copy could vote twice in one term, and lose entries
+//! that it has acknowledged. No file in the directory can reveal that. So each member records the highest incarnation
+//! (count of starts), vote and acknowledged log id of every peer, and a starting member compares those records with its
+//! own state.
 //!
 //! Invariants:
 //! - A single peer that remembers a later state than the member's own prevents the start.
-//! - It continues only when it and the responding peers are a majority, which therefore includes a member of every
-//!   earlier majority.
-//! - A replica set is only initialized if every configured member confirms that it has never belonged to one.
+//! - The member continues only when it and the peers that have answered are a majority. A rollback goes unnoticed only
+//!   if none of those peers has recorded the later state.
+//! - A replica set is initialized only if every configured member confirms that it has never belonged to one.
 
 use std::collections::BTreeMap;
 
@@ -13,30 +19,34 @@ use coffer_proto::internal::v1::PeerStamp;
 use coffer_proto::internal::v1::recall_response::Answer;
 use coffer_storage::rolled_back;
 
-/// The peers of a starting member and what they answered so far.
+/// The state of one rollback check: a starting member's own state, and the answers of its peers so far.
 pub(crate) struct RollbackCheck {
+    /// The member's state according to its data directory.
     own: PeerStamp,
+    /// The ids of the peers whose answers count towards the majority.
     peers: Vec<u64>,
     answers: BTreeMap<u64, Heard>,
 }
 
-/// An answer that counts.
+/// A peer's answer that counts towards the majority, because the peer is unsealed and has revealed no rollback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Heard {
+    /// The peer has no record of this member. `has_cluster` says whether the peer belongs to a replica set.
     NeverSeen { has_cluster: bool },
+    /// The peer has a record of this member, which is not newer than the member's own state.
     Remembered,
 }
 
-/// What to do.
+/// Whether the rollback check has enough answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RollbackVerdict {
-    /// Ask these again.
+    /// There is no majority yet. The peers with these ids have not answered or are sealed, and must be asked again.
     Ask(Vec<u64>),
-    /// Go on.
+    /// A majority has answered and revealed no rollback, so the boot continues.
     GoOn,
 }
 
-/// This directory is older than what a peer remembers of it.
+/// The rollback check has failed: the data directory is older than a peer's record of this member.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "member {peer} remembers a later state of this member than its data directory has: {what}. {} This \
@@ -47,27 +57,31 @@ pub(crate) enum RollbackVerdict {
     else { "The directory was restored from an older copy, or lost synced writes." }
 )]
 pub struct RolledBack {
-    /// The peer that remembers.
+    /// The id of the peer that has the newer record.
     pub peer: u64,
-    /// What exceeds what.
+    /// Describes the value that is newer in the peer's record: the incarnation, the vote or the last log id.
     pub what: String,
-    /// Whether the directory knows nothing at all.
+    /// Whether the directory has recorded no start at all, which means that it was lost rather than restored.
     pub empty: bool,
 }
 
 impl RollbackCheck {
-    /// `own` is what the directory says of this member, its last log id as `flushed`; `peers` are the other members.
+    /// Begins a rollback check. `own` is the member's state according to its data directory: the incarnation before
+    /// this start, the vote, and the last log id as `flushed`. `peers` are the ids of the other voters.
     pub(crate) fn new(own: PeerStamp, peers: Vec<u64>) -> Self {
         Self { own, peers, answers: BTreeMap::new() }
     }
 
-    /// Takes an answer in.
+    /// Records the answer of `peer`. The answer of a sealed peer is ignored, because that peer can't read its records.
+    ///
+    /// # Errors
+    /// The peer remembers a later state of this member than the data directory has.
     pub(crate) fn heard(&mut self, peer: u64, answer: &Answer) -> Result<(), RolledBack> {
         let heard = match answer {
             Answer::StillSealed(_) => return Ok(()),
             Answer::NeverSeen(never) => Heard::NeverSeen { has_cluster: never.has_cluster },
             Answer::Remembered(stamp) => {
-                // Planted: whatever a peer remembers, the directory is believed.
+                // Planted: the member trusts its directory, whatever a peer remembers.
                 let more = rolled_back(&self.own, stamp).filter(|_| !planted!(OldDirectoryAccepted));
                 if let Some(what) = more {
                     let empty = self.own.incarnation == 0;
@@ -80,14 +94,15 @@ impl RollbackCheck {
         Ok(())
     }
 
-    /// Whether the answers make a majority, the member itself counted.
+    /// Returns whether this member and the peers that have answered are a majority, and otherwise which peers to ask.
     pub(crate) fn verdict(&self) -> RollbackVerdict {
         let members = self.peers.len() + 1;
         let heard = self.peers.iter().filter(|peer| self.answers.contains_key(peer)).count() + 1;
         if heard > members / 2 { RollbackVerdict::GoOn } else { RollbackVerdict::Ask(self.silent()) }
     }
 
-    /// Whether this member may initialize the replica set: no member has one, and all have answered.
+    /// Decides whether this member may initialize a new replica set. That requires every peer to have answered that it
+    /// belongs to no replica set and has never seen this member.
     pub(crate) fn may_start_set(&self) -> StartSet {
         let known =
             self.answers.iter().find(|(_, heard)| !matches!(heard, Heard::NeverSeen { has_cluster: false }));
@@ -100,21 +115,22 @@ impl RollbackCheck {
         }
     }
 
+    /// The ids of the peers that have given no answer that counts.
     fn silent(&self) -> Vec<u64> {
         self.peers.iter().copied().filter(|peer| !self.answers.contains_key(peer)).collect()
     }
 }
 
-/// Whether a member starts its replica set.
+/// Whether a member may initialize a new replica set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StartSet {
-    /// It does.
+    /// The member may initialize the replica set: all peers have confirmed that none exists.
     Now,
-    /// These have not answered: one of them may belong to a set already.
+    /// The peers with these ids must answer first, because one of them may already belong to a replica set.
     Ask(Vec<u64>),
-    /// This peer belongs to one.
+    /// A replica set exists already, and must not be initialized again.
     Exists {
-        /// Who.
+        /// The id of a peer that belongs to the replica set or remembers this member.
         peer: u64,
     },
 }

@@ -1,8 +1,9 @@
-//! Simulates a replica set whose members crash, lose their directories, and are restored from older copies.
+//! Simulates the rollback check in a replica set whose members crash, lose their directories, and are restored from
+//! older copies.
 //!
-//! The members' memory of each other uses the real code; elections and appends are reduced to their effects on
-//! directories and memories. The rule must accept a member that knows everything it ever acknowledged, reject one that
-//! doesn't while enough members remember it, and never deadlock.
+//! The check and the members' records of each other use the real code. Elections and appends are reduced to their
+//! effects on each member's state and records. The check must accept a member that still has everything it ever
+//! reported, refuse a rolled-back member if enough peers remember its later state, and never deadlock.
 
 use std::collections::BTreeMap;
 
@@ -15,53 +16,63 @@ use rand_chacha::ChaCha8Rng;
 
 use super::rollback_check::{RollbackCheck, RollbackVerdict};
 
-/// Steps of one history.
+/// The number of random steps in one simulated history.
 const STEPS: usize = 300;
 
-/// Copies of a directory that can be restored.
+/// The maximum number of old copies that are kept of each member's directory.
 const COPIES: usize = 12;
 
-/// What a directory holds: what the member knows of itself, and what it remembers of the others.
+/// The content of a simulated data directory.
 #[derive(Clone, Default)]
 struct Directory {
+    /// The member's own incarnation, vote and last log id.
     own: PeerStamp,
+    /// The member's records of its peers, by id.
     memory: BTreeMap<u64, PeerStamp>,
 }
 
+/// How far a simulated member has got in its boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Down,
-    /// It has no key yet and cannot open what it remembers.
+    /// The member has no key yet, so it can't read its records of the peers.
     Sealed,
-    /// It sends questions, and answers them.
+    /// The member runs its rollback check, and answers the checks of its peers.
     Starting,
     Serving,
-    /// It was refused, and waits for a person.
+    /// The member has failed the rollback check, and stays down until an operator intervenes.
     Refused,
 }
 
+/// A simulated member.
 struct Process {
     state: Phase,
     directory: Directory,
+    /// Earlier states of `directory`, to which it can be rolled back.
     copies: Vec<Directory>,
-    /// Everything that it ever said of itself, at its highest.
+    /// The highest incarnation, vote and log id that the member has ever reported to a peer. This survives rollbacks,
+    /// so the simulation judges the check's decisions by it.
     said: PeerStamp,
+    /// The running rollback check, while the member is `Starting`.
     rule: Option<RollbackCheck>,
 }
 
+/// The simulated replica set.
 struct World {
     rng: ChaCha8Rng,
     members: BTreeMap<u64, Process>,
+    /// The term of the latest election.
     term: u64,
+    /// The index of the current leader's last entry.
     index: u64,
     trace: Trace,
     stats: Stats,
 }
 
-/// Runs one history.
+/// Runs the random history that `seed` determines, and returns the counts of its events.
 ///
 /// # Errors
-/// The rule was wrong.
+/// The rollback check has refused an intact member, accepted a member that it had to refuse, or deadlocked.
 pub(crate) fn simulate(seed: u64) -> Result<Stats, Failure> {
     let mut world = World::new(seed);
     match world.run() {
@@ -70,6 +81,7 @@ pub(crate) fn simulate(seed: u64) -> Result<Stats, Failure> {
     }
 }
 
+/// Loads simulated records into the real `PeerMemory`, so that the real code merges new reports into them.
 fn remembered(memory: &BTreeMap<u64, PeerStamp>) -> PeerMemory {
     PeerMemory::new(memory.iter().map(|(id, stamp)| PeerRecord {
         member_id: *id,
@@ -102,6 +114,7 @@ impl World {
         self.cold_start()
     }
 
+    /// Picks a random member, and performs a random event that is possible in its phase, or none.
     fn step(&mut self) -> Result<(), String> {
         let id = 1 + self.rng.random_range(0..self.members.len() as u64);
         match (self.members[&id].state, self.rng.random_range(0..20_u64)) {
@@ -125,6 +138,7 @@ impl World {
         self.members.get_mut(&id).expect("members are numbered from 1")
     }
 
+    /// Moves the member to the phase `state`, and discards any running rollback check.
     fn set(&mut self, id: u64, state: Phase) {
         self.trace.note(format!("{id} is {state:?}"));
         let member = self.member(id);
@@ -136,6 +150,7 @@ impl World {
         self.set(id, Phase::Down);
     }
 
+    /// Saves a copy of the member's directory for a later rollback, unless it has `COPIES` copies already.
     fn copy(&mut self, id: u64) {
         let process = self.member(id);
         if process.copies.len() < COPIES {
@@ -143,6 +158,7 @@ impl World {
         }
     }
 
+    /// Rolls the member's directory back to a random copy. Does nothing if the chosen copy doesn't exist yet.
     fn put_back(&mut self, id: u64) {
         let choice = self.rng.random_range(0..COPIES);
         let process = self.member(id);
@@ -152,20 +168,22 @@ impl World {
         self.trace.note(format!("{id} is put back to copy {choice}"));
     }
 
+    /// Replaces the member's directory with an empty one.
     fn lose(&mut self, id: u64) {
         self.member(id).directory = Directory::default();
         self.stats.count("directories lost");
         self.set(id, Phase::Down);
     }
 
-    /// A person finds the right directory again: nothing is lost of what it said.
+    /// Simulates an operator who finds the right directory again: the member stops, and regains the highest state that
+    /// it has ever reported.
     fn replace(&mut self, id: u64) {
         let process = self.member(id);
         process.directory.own = process.said;
         self.set(id, Phase::Down);
     }
 
-    /// It is unsealed, and asks its peers from now on.
+    /// Unseals the member, which begins its rollback check.
     fn begin(&mut self, id: u64) {
         let peers = self.members.keys().copied().filter(|peer| *peer != id).collect();
         let rule = RollbackCheck::new(self.members[&id].directory.own, peers);
@@ -173,6 +191,7 @@ impl World {
         self.member(id).rule = Some(rule);
     }
 
+    /// The answer of member `by` to the rollback check of member `of`. `None` if `by` is not running.
     fn answer(&self, of: u64, by: u64) -> Option<Answer> {
         let peer = &self.members[&by];
         match peer.state {
@@ -185,7 +204,8 @@ impl World {
         }
     }
 
-    /// One round of questions; some are lost.
+    /// Runs one round of the member's rollback check, in which a fifth of the calls are lost. Fails if the check
+    /// reaches a wrong decision.
     fn ask(&mut self, id: u64) -> Result<(), String> {
         let Some(mut rule) = self.member(id).rule.take() else { return Ok(()) };
         if let RollbackVerdict::Ask(silent) = rule.verdict() {
@@ -208,7 +228,8 @@ impl World {
         }
     }
 
-    /// Whoever is refused really knows less than it has said.
+    /// Verifies a refusal that the answer of member `by` has caused: the directory of member `id` must really be older
+    /// than a state that the member has reported.
     fn check_refused(&mut self, id: u64, by: u64) -> Result<(), String> {
         let process = &self.members[&id];
         match rolled_back(&process.directory.own, &process.said) {
@@ -217,7 +238,8 @@ impl World {
         }
     }
 
-    /// An accepted member has lost nothing that enough members remember for every majority to include one.
+    /// Lets a member serve after it has passed the rollback check. Fails if so many running peers remember a later
+    /// state of the member that every possible majority of answers includes one of them.
     fn go_on(&mut self, id: u64) -> Result<(), String> {
         let count = self.members.len();
         let own = self.members[&id].directory.own;
@@ -231,14 +253,14 @@ impl World {
                 process.directory.memory.get(&id).is_some_and(|stamp| rolled_back(&own, stamp).is_some())
             })
             .count();
-        // It heard this many at least.
+        // The minimum number of peers that have answered, for a majority with the member itself.
         let heard = count / 2;
         if remember + heard > count - 1 {
             return Err(format!("member {id} is let in, and {remember} of its peers remember more of it"));
         }
         self.stats.count("let in");
         if rolled_back(&own, &self.members[&id].said).is_some() {
-            // No reachable member knew.
+            // The rollback went unnoticed because no peer that answered knew the later state, which is allowed.
             self.stats.count("let in with an older directory, as too few remembered");
         }
         self.member(id).directory.own.incarnation += 1;
@@ -246,7 +268,7 @@ impl World {
         Ok(())
     }
 
-    /// `id` reports its durable state to `to`.
+    /// Member `id` reports its durable state to member `to`, which records it.
     fn notify(&mut self, id: u64, to: u64) {
         let own = self.members[&id].directory.own;
         let said = remembered(&BTreeMap::from([(id, self.members[&id].said)]));
@@ -266,6 +288,7 @@ impl World {
             .collect()
     }
 
+    /// Makes `candidate` the leader of a new term with the votes of all serving members, if they are a majority.
     fn elect(&mut self, candidate: u64) {
         let serving = self.serving();
         if serving.len() <= self.members.len() / 2 {
@@ -289,7 +312,8 @@ impl World {
         self.stats.count("elections");
     }
 
-    /// The leader appends, and serving members acknowledge; some messages are lost.
+    /// Appends one entry, if `leader` leads the latest term and a majority serves. The serving members store and
+    /// acknowledge the entry, except for some whose messages are lost.
     fn append(&mut self, leader: u64) {
         let vote = self.members[&leader].directory.own.vote;
         let leads = vote.is_some_and(|vote| vote.member_id == leader && vote.term == self.term);
@@ -313,7 +337,8 @@ impl World {
         self.stats.count("appends");
     }
 
-    /// Everybody is down, and starts with the directory that knows all that it ever said: all serve in the end.
+    /// Stops all members, undoes their rollbacks, and starts them in a random order. Fails unless all of them serve in
+    /// the end, which shows that the checks don't deadlock.
     fn cold_start(&mut self) -> Result<(), String> {
         let ids: Vec<u64> = self.members.keys().copied().collect();
         for id in &ids {
@@ -330,7 +355,7 @@ impl World {
                 Phase::Serving => {}
             }
         }
-        Err(format!("a cold start does not come to its end: {:?} serve", self.serving()))
+        Err(format!("a cold start did not finish: only the members {:?} serve", self.serving()))
     }
 }
 
@@ -340,7 +365,7 @@ mod tests {
 
     use super::*;
 
-    /// Runs without a seed.
+    /// The number of histories to run if no seed is given.
     const RUNS: u64 = 500;
 
     #[test]

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 pub(crate) use self::ballast::Ballast;
 
-/// How often the background work is looked at.
+/// How often the background work is checked.
 const WORK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a copy may make no progress before that raises an alert. It covers the reboot of a machine.

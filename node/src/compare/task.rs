@@ -29,7 +29,7 @@ const MAX_ROUND_INTERVALS: usize = 7 * 24;
 /// How long a new leader waits before its first comparison.
 const FIRST_DELAY: Duration = Duration::from_secs(600);
 
-/// How often the leader looks for the databases whose turn has come.
+/// How often the leader checks which databases are due for a comparison.
 const LIST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Compares about one database in each `interval`, and more if there are many, until it is dropped.

@@ -18,7 +18,7 @@ pub enum LogFormat {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogLevel {
-    /// A person must look.
+    /// An operator must investigate.
     Error,
     /// Something is wrong, but the member continues.
     Warn,

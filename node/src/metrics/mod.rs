@@ -59,7 +59,9 @@ pub(crate) fn recorder() -> Option<PrometheusRecorder> {
     let builder = HISTOGRAMS
         .into_iter()
         .try_fold(PrometheusBuilder::new(), buckets)
-        .inspect_err(|error| tracing::warn!(%error, "metrics"))
+        .inspect_err(
+            |error| tracing::warn!(%error, "can't set the buckets of the histograms, so metrics are off"),
+        )
         .ok()?;
     Some(builder.build_recorder())
 }

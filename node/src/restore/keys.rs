@@ -1,4 +1,4 @@
-//! `cofferd backup keys`: which keys and replicas open the backups in a store, and their states now.
+//! `cofferd backup keys`: which keys and replicas decrypt the backups in a store, and their states now.
 
 use std::collections::BTreeMap;
 use std::io::Write;

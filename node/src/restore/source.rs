@@ -1,4 +1,4 @@
-//! The store and the replica set that the arguments name, and the keys that may open its backups.
+//! The store and the replica set that the arguments name, and the keys that may decrypt its backups.
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -94,7 +94,7 @@ fn open_store(
     Ok(store::open(&location, encryption.aws(NO_MEMBER), &Handle::current())?)
 }
 
-/// Tells the user on standard error, which is no reason to fail.
+/// Prints a warning on standard error. A failure to print is ignored.
 pub(super) fn warn(text: impl Display) {
     let _ = writeln!(io::stderr(), "warning: {text}");
 }

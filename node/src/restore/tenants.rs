@@ -62,7 +62,8 @@ impl Changes {
     }
 }
 
-/// Opens converted databases with the keys that the chain has for their tenants. One tenant's key service can't fail the restore.
+/// Returns a function that decrypts the secrets of converted databases, with the keys that the chain has for their
+/// tenants. One tenant's key service can't fail the restore.
 pub(super) fn secret_opener(chain: &Chain, config: &EncryptionSection, member: MemberId) -> SecretOpener {
     let chain = chain.clone();
     let config = config.clone();

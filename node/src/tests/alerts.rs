@@ -12,7 +12,7 @@ use coffer_proto::v1::{AcknowledgeAlertRequest, Alert, AlertsRequest, StatusRequ
 use coffer_proto::wire::reason as reasons;
 use tonic::Code;
 
-use super::replica_set::TestMember;
+use super::TestMember;
 use super::{ReplicaSet, reason};
 
 /// What a member reports to its leader of alerts and audit.

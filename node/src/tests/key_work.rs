@@ -292,7 +292,7 @@ async fn a_deferral_has_its_limit_and_can_be_taken_back() {
     let leader = set.leader().await;
     let defer = |days| DeferRotationRequest { days };
     let until = leader.key_admin().defer_rotation(defer(3000)).await.unwrap().into_inner().until;
-    let limit = now_ms() / 1000 + (90 + 14) * 24 * 3600;
+    let limit = bson::DateTime::now().timestamp_millis() / 1000 + (90 + 14) * 24 * 3600;
     let until = coffer_keyring::Timestamp::try_from(until).unwrap().unix();
     assert!((limit - 600..=limit).contains(&until), "{until}, about {limit}");
     let notices = key_work(&set).await.notices;

@@ -208,7 +208,7 @@ async fn a_write_that_can_be_retried_does_not_go_on_in_another_database() {
 async fn the_time_of_an_id_is_that_of_the_first_try() {
     let set = ReplicaSet::start().await;
     let leader = set.leader().await;
-    let second = || now_ms() / 1000;
+    let second = || bson::DateTime::now().timestamp_millis() / 1000;
     let upsert = UpdateRequest { filter: bson(doc! { "name": "u" }), ..increment(1) };
     let statement = |n: i32| doc! { "q": { "n": n }, "u": { "$set": { "n": n } }, "upsert": true };
     let commands = [
@@ -264,7 +264,7 @@ async fn so_is_that_of_inserted_documents() {
     until("all members have told their version", || async { serving.features().has(Feature::TimedIds) })
         .await;
     drop(serving);
-    let second = || now_ms() / 1000;
+    let second = || bson::DateTime::now().timestamp_millis() / 1000;
     let added = InsertRequest {
         retry_token: token(2, 1),
         ..insert("rows", [doc! { "a": 1 }, doc! { "_id": 5 }, doc! {}])

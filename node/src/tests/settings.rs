@@ -20,7 +20,7 @@ use coffer_storage::SystemKind;
 use prost::Message;
 use tonic::Code;
 
-use super::replica_set::TestMember;
+use super::TestMember;
 use super::{ReplicaSet, limits, reason, until};
 use crate::config::Config;
 

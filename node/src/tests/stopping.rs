@@ -6,7 +6,7 @@ use coffer_proto::v1::TransferLeaderRequest;
 use coffer_replica::{HandOverError, Ineligible, hand_over};
 
 use super::{ReplicaSet, TestMember, until};
-use crate::announce::tell_stopping;
+use crate::announce::announce_stopping;
 
 /// Longer than a test may run, so that one fails if it waits for it.
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(3600);
 /// One attempt gives up soon, which a busy machine can miss.
 async fn notify_until_heard(stopping: &TestMember, leader: &TestMember) {
     until("the leader knows who stops", || async {
-        tell_stopping(&stopping.member, &stopping.serving().log).await;
+        announce_stopping(&stopping.member, &stopping.serving().log).await;
         leader.serving().log.peer_memory().is_stopping(stopping.id)
     })
     .await;
@@ -51,7 +51,7 @@ async fn a_leader_that_stops_learns_who_stops_too() {
     let serving = leader.serving();
     let peers = serving.log.peer_memory();
     until("the leader knows of both", || async {
-        tell_stopping(&leader.member, &serving.log).await;
+        announce_stopping(&leader.member, &serving.log).await;
         followers.iter().all(|follower| peers.is_stopping(follower.id))
     })
     .await;

@@ -267,7 +267,7 @@ mod tests {
             let conversion_secret = Some(ConversionSecret { last_chain, ..ConversionSecret::default() });
             let mut tenant = TenantRecord { conversion_secret, ..TenantRecord::default() };
             store::begin_cleanup(&mut tenant, false, 1);
-            note_backups(&mut tenant, None);
+            note_backups(&mut tenant, None, 1);
             assert_eq!(store::progress(&tenant).unwrap().backups_ms, 0);
             assert_eq!(tenant.conversion_secret.is_some(), last_chain.is_none());
         }

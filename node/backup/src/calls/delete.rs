@@ -81,7 +81,9 @@ async fn plan_and_enter(
     }
     let shared = backups.clone();
     let read = before.clone();
-    let (order, _turn) = blocking(move || Ok((plan(&read, shared.catalog(&read)?, target)?, turn))).await?;
+    let (order, _turn) =
+        blocking(move || Ok((plan(&read, shared.catalog(&read)?, target, shared.member.now_ms())?, turn)))
+            .await?;
     match edit(serving, |record| enter(record, &before, &order, serving.now_ms())).await {
         Err(_) if !deadline.is_over() && has_newer_backup(&record::read(&serving.engine)?, &before) => {
             Ok(None)
@@ -111,7 +113,7 @@ fn check_replaced(record: &BackupRecord, is_encrypted: bool) -> Result<()> {
 }
 
 /// Blocks.
-fn plan(record: &BackupRecord, mut catalog: Catalog, target: Target) -> Result<Order> {
+fn plan(record: &BackupRecord, mut catalog: Catalog, target: Target, now_ms: i64) -> Result<Order> {
     let mut deletions = Vec::new();
     let mut warnings = Vec::new();
     let ranges = catalog.ranges();
@@ -130,7 +132,7 @@ fn plan(record: &BackupRecord, mut catalog: Catalog, target: Target) -> Result<O
                 chain.id
             )));
         }
-        check_unlocked(chain, listed, &backups, whole)?;
+        check_unlocked(chain, listed, &backups, whole, now_ms)?;
         let all = listed.iter().flat_map(|listed| &listed.backups);
         let kept: Vec<_> = all.filter(|backup| !backups.contains(&backup.id)).collect();
         if kept.iter().any(|later| backups.iter().any(|id| later.id > *id)) {
@@ -219,6 +221,7 @@ fn check_unlocked(
     listed: Option<&ListedChain>,
     backups: &[u64],
     whole: bool,
+    now_ms: i64,
 ) -> Result<()> {
     let until_ms = match (listed, backups) {
         _ if chain.lock() == ObjectLock::None => 0,
@@ -231,7 +234,7 @@ fn check_unlocked(
             )));
         }
     };
-    if until_ms > backups.commands.member.now_ms() {
+    if until_ms > now_ms {
         let id = chain.id;
         let until = time_text(until_ms);
         return Err(refuse(format!("chain {id} is locked in the store until {until}: retry after that")));

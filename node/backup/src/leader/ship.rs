@@ -148,7 +148,7 @@ impl Shipper<'_> {
         };
         // In this order: all that was acknowledged before this time is applied now.
         let began = Instant::now();
-        let time_ms = backups.commands.member.now_ms();
+        let time_ms = self.serving.now_ms();
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
         let end = self.applied() + 1;
         let engine = self.serving.engine.clone();

@@ -78,7 +78,9 @@ pub async fn set_key(
     };
     let present =
         present.map_err(|error| unusable("the tenant's present key must work", error.to_string()))?;
-    let wrapped = async { TenantService::new(keys, &new)?.wrap_next(&mut new, present).await }.await;
+    let wrapped =
+        async { TenantService::new(keys, &new)?.wrap_next(&mut new, present, keys.member.now_ms()).await }
+            .await;
     if old.key_version > 0 {
         wrapped.map_err(|error| unusable("the leader can't use the key", error.to_string()))?;
         // One that is down has a backlog until it can.
@@ -182,8 +184,10 @@ pub async fn test_key(
     serving.engine.tenants().want(TenantId(tenant.id));
     keys.tenants.get(TenantId(tenant.id)).iter().for_each(|awake| awake.probe.notify_one());
     if tenant.key_version == 0
-        && let Err(error) =
-            async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await
+        && let Err(error) = async {
+            TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None, keys.member.now_ms()).await
+        }
+        .await
     {
         return Ok(TestTenantKeyResponse {
             members: vec![TenantKeyTest { member_id, problem: error.to_string() }],

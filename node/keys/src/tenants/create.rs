@@ -92,7 +92,7 @@ impl NewTenant {
             return settled(keys, serving, &name, 0).await;
         }
         let taken = "a tenant of this name exists: choose another name, or use `coffer tenant set-key`";
-        // Without its names of databases: the audit log is not sealed.
+        // Without its names of databases: the audit log is not encrypted.
         let detail = match self.0.key.as_str() {
             "" => "created under a key that is not named yet".to_owned(),
             MANAGED_KEY => "created under a managed key".to_owned(),
@@ -115,7 +115,12 @@ impl NewTenant {
         }
         check_login(keys, serving, &tenant)?;
         // The leader's task tries again, and shows why it fails.
-        drop(async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await);
+        drop(
+            async {
+                TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None, keys.member.now_ms()).await
+            }
+            .await,
+        );
         put_with_new_key(keys, serving, &tenant, Expect::Absent).await
     }
 }

@@ -107,11 +107,12 @@ impl TenantService {
         &self,
         tenant: &mut TenantRecord,
         present: Option<TenantKey>,
+        now_ms: i64,
     ) -> Result<(), KmsError> {
         let key = present.map_or_else(|| TenantKey::generate(TenantId(tenant.id)), TenantKey::rotated);
         let key = key.map_err(|error| KmsError::misconfigured("NoRandomness", error.to_string()))?;
         self.wrap(tenant, key).await?;
-        tenant.key_created_ms = self.member.now_ms();
+        tenant.key_created_ms = now_ms;
         Ok(())
     }
 

@@ -1,4 +1,5 @@
-//! Unsealing against the local KMS: outages, denials, choices and vouching.
+//! Tests of unsealing against the local KMS: outages, denials, an operator's choice of Region, and the confirmation of
+//! keys.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,14 +16,14 @@ use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Calls of Encrypt and Decrypt in each Region.
+/// Counts the Encrypt and Decrypt calls to the home Region, and to all other Regions (`away`).
 #[derive(Default)]
 struct Calls {
     home: AtomicU32,
     away: AtomicU32,
 }
 
-/// A member with a keystore, sealed under a key with a replica away.
+/// The fixture: a member whose keystore is encrypted under a multi-Region key in `home`, with a replica in `away`.
 struct Scene {
     dir: tempfile::TempDir,
     admin: LocalKmsAdmin,
@@ -34,7 +35,8 @@ struct Scene {
     unseal: Arc<Unseal>,
 }
 
-/// The unsealing of member 1 of a fixed cluster.
+/// Creates the `Unseal` of member 1 of a fixed replica set, with its keystore in `dir` and short pauses between
+/// retries.
 fn unseal(dir: &Path, kms: &Arc<dyn Kms>, cmk: &KeyName, regions: &[&Region]) -> Arc<Unseal> {
     let encryption = EncryptionSection {
         cmk_arn: cmk.to_string(),
@@ -57,6 +59,7 @@ fn unseal(dir: &Path, kms: &Arc<dyn Kms>, cmk: &KeyName, regions: &[&Region]) ->
 }
 
 impl Scene {
+    /// Creates the customer key, and runs the member's first start, which creates the keystore.
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let TestCmk { admin, kms, arn: cmk, home, away } = TestCmk::in_dir(&dir.path().join("kms"));
@@ -75,16 +78,17 @@ impl Scene {
         Self { dir, admin, kms, calls, cmk, home, away, unseal }
     }
 
-    /// The member after a restart.
+    /// Simulates a restart with an unchanged configuration: only the member's files are kept.
     fn restarted(&self) -> Arc<Unseal> {
         self.with_regions(&[&self.home, &self.away])
     }
 
+    /// Simulates a restart with `regions` as the configured Regions.
     fn with_regions(&self, regions: &[&Region]) -> Arc<Unseal> {
         self.with(&self.cmk, regions)
     }
 
-    /// The same, configured otherwise.
+    /// Simulates a restart with `cmk` as the configured key and `regions` as the configured Regions.
     fn with(&self, cmk: &KeyName, regions: &[&Region]) -> Arc<Unseal> {
         unseal(self.dir.path(), &self.kms, cmk, regions)
     }
@@ -93,16 +97,17 @@ impl Scene {
         &self.home
     }
 
-    /// Waits for `n` more requests to the home Region.
+    /// Waits for `n` more Encrypt or Decrypt calls to the home Region.
     async fn home_asked(&self, n: u32) {
         let before = self.calls.home.load(Ordering::SeqCst);
         self.reached("home is asked", || self.calls.home.load(Ordering::SeqCst) >= before + n).await;
     }
 
+    /// Waits until `condition` holds. Panics with `what` after `TIMEOUT`.
     async fn reached(&self, what: &str, condition: impl Fn() -> bool) {
         let deadline = Instant::now() + TIMEOUT;
         while !condition() {
-            assert!(Instant::now() < deadline, "waited in vain: {what}");
+            assert!(Instant::now() < deadline, "timed out waiting until {what}");
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -131,7 +136,7 @@ async fn an_outage_after_a_denial_at_home_does_not() {
         .reached("the outage is known", || keys.kms_status().verdict == verdict_name(Verdict::Unreachable))
         .await;
     scene.home_asked(5).await;
-    assert!(!asking.is_finished(), "it stays sealed");
+    assert!(!asking.is_finished(), "the member stays sealed");
     assert_eq!(scene.calls.away.load(Ordering::SeqCst), 0, "no other Region was asked");
     assert!(
         keys.member.condition().reason.contains("was denied in eu-central-1"),
@@ -139,10 +144,10 @@ async fn an_outage_after_a_denial_at_home_does_not() {
         keys.member.condition()
     );
     assert!(keys.kms_status().denied_in_a_row > 0, "the denial is not forgotten");
-    // Access there ends it, and nothing else.
+    // Only access in the home Region clears the denial. The end of the outage doesn't.
     scene.admin.restore(scene.home()).unwrap();
     scene.home_asked(3).await;
-    assert!(!asking.is_finished(), "it is still denied");
+    assert!(!asking.is_finished(), "the key is still denied");
     scene.admin.enable(&scene.cmk).unwrap();
     let unsealed = timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert_eq!(&unsealed.unsealing.region, scene.home());
@@ -170,7 +175,7 @@ async fn a_restart_does_not_forget_that_home_had_denied() {
     assert!(!asking.is_finished());
     assert_eq!(scene.calls.away.load(Ordering::SeqCst), 0, "no other Region was asked");
     assert!(restarted.keys.access.denial_pending());
-    // Not even where an operator asks for it.
+    // Even an operator can't switch to another Region while the denial is pending.
     let away = Some(&scene.away);
     assert_eq!(restarted.keys.access.may_change(away).unwrap_err().help(), "CK0034");
     scene.admin.restore(scene.home()).unwrap();
@@ -198,7 +203,9 @@ async fn a_remembered_denial_is_in_force_before_anybody_is_asked() {
         tokio::spawn(async move { unseal.until_unsealed(true).await })
     };
     let keys = &restarted.keys;
-    scene.reached("it waits", || keys.member.condition().reason.contains("CK0025")).await;
+    scene
+        .reached("the member waits for a confirmation", || keys.member.condition().reason.contains("CK0025"))
+        .await;
     assert!(keys.access.denial_pending());
     asking.abort();
 }
@@ -230,7 +237,7 @@ async fn a_home_that_was_silent_for_too_long_is_not_gone_round_at_a_start() {
 #[tokio::test]
 async fn an_operators_choice_is_tried_at_once_and_survives_a_restart() {
     let scene = Scene::new().await;
-    // Only home is configured, and it is out.
+    // Only the home Region is configured, and it has an outage.
     let single = scene.with_regions(&[scene.home()]);
     scene.admin.outage(scene.home()).unwrap();
     let asking = {
@@ -250,7 +257,7 @@ async fn an_operators_choice_is_tried_at_once_and_survives_a_restart() {
     let restarted = scene.with_regions(&[scene.home()]);
     assert_eq!(restarted.keys.access.choice().unwrap().region, scene.away);
     timeout(TIMEOUT, restarted.until_unsealed(true)).await.unwrap().unwrap();
-    // It ends with the next settings that say something of Regions.
+    // The operator's choice survives new settings with the same Regions, and ends when the Regions change.
     let key = &restarted.keys.access;
     let policy = SettingsRecord { version: 1, ..SettingsRecord::clone(&key.settings()) };
     key.adopt(policy).unwrap();
@@ -273,7 +280,9 @@ async fn a_keystore_under_another_key_waits_for_somebody_to_vouch() {
         tokio::spawn(async move { unseal.until_unsealed(true).await })
     };
     let keys = &strange.keys;
-    scene.reached("it says so", || keys.member.condition().reason.contains("CK0025")).await;
+    scene
+        .reached("the status asks for a confirmation", || keys.member.condition().reason.contains("CK0025"))
+        .await;
     let before = scene.calls.home.load(Ordering::SeqCst);
     let wrong = KmsOverrideRequest { trust_cmk_arn: other.to_string(), ..KmsOverrideRequest::default() };
     kms_override(keys, "ada", wrong).await.unwrap();
@@ -300,7 +309,7 @@ async fn a_standby_key_from_the_disk_is_used_only_when_it_is_confirmed() {
         tokio::spawn(async move { unseal.until_unsealed(true).await })
     };
     scene.home_asked(3).await;
-    assert_eq!(scene.calls.away.load(Ordering::SeqCst), before, "it was not asked");
+    assert_eq!(scene.calls.away.load(Ordering::SeqCst), before, "the standby key was not used");
     restarted.keys.access.trust(standby, "ada");
     let unsealed = timeout(TIMEOUT, asking).await.unwrap().unwrap().unwrap();
     assert!(unsealed.unsealing.region.is_standby());

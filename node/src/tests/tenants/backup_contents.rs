@@ -180,7 +180,7 @@ impl BackupContents {
         .await?
     }
 
-    /// Opens the secret of a conversion with a tenant's key, or finds it in a record.
+    /// Decrypts the secret of a conversion with a tenant's key, or finds it in a record.
     fn secret_opener(&self) -> SecretOpener {
         let keys = self.tenant_keys.clone();
         let found = Vec::from_iter(self.records.iter().filter_map(|record| record.conversion_secret.clone()));
