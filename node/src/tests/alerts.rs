@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::time::Duration;
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::alerts::AlertKind;
@@ -13,7 +12,7 @@ use coffer_proto::wire::reason as reasons;
 use tonic::Code;
 
 use super::TestMember;
-use super::{ReplicaSet, reason};
+use super::{ReplicaSet, limits, reason, until};
 
 /// What a member reports to its leader of alerts and audit.
 fn report(member: &TestMember) -> MemberKeysRecord {
@@ -41,18 +40,23 @@ async fn turn(set: &ReplicaSet) -> u64 {
 async fn alerts_of(member: &TestMember, history: bool) -> Vec<Alert> {
     let answer = member.key_admin().alerts(AlertsRequest { history }).await.unwrap().into_inner();
     assert_eq!((answer.member_id, answer.complete), (member.id, true));
-    answer.alerts
+    of_tests(answer.alerts)
+}
+
+/// Leaves out the alerts that every member of a test has, such as the alert for connections without TLS.
+fn of_tests(alerts: Vec<Alert>) -> Vec<Alert> {
+    alerts.into_iter().filter(|alert| ["work_overdue", "audit"].contains(&alert.kind.as_str())).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_alert_of_one_member_is_known_to_all_and_acknowledged_at_the_leader() {
-    let set = ReplicaSet::start().await;
+    let set = ReplicaSet::start_without_key_work(3, limits()).await;
     let follower = set.follower().await;
-    follower.keys.alerts.raise(AlertKind::FailedOver, "eu-west-1", "home does not answer");
+    follower.keys.alerts.raise(AlertKind::WorkOverdue, "of a test", "it has waited too long");
     let own = alerts_of(follower, false).await;
-    assert_eq!((own.len(), own[0].kind.as_str(), own[0].help_code.as_str()), (1, "failed_over", "CK0010"));
+    assert_eq!((own.len(), own[0].kind.as_str(), own[0].help_code.as_str()), (1, "work_overdue", "CK0101"));
     let status = follower.admin().status(StatusRequest {}).await.unwrap().into_inner();
-    assert_eq!(status.alerts, own);
+    assert_eq!(of_tests(status.alerts), own);
     let leader = turn(&set).await;
     for member in &set.members {
         assert_eq!(alerts_of(member, false).await, own, "member {}", member.id);
@@ -74,7 +78,7 @@ async fn an_alert_of_one_member_is_known_to_all_and_acknowledged_at_the_leader()
         assert_eq!(alerts_of(member, false).await[0].acknowledged_by, "ada", "member {}", member.id);
     }
 
-    follower.keys.alerts.resolve(AlertKind::FailedOver, "eu-west-1");
+    follower.keys.alerts.resolve(AlertKind::WorkOverdue, "of a test");
     turn(&set).await;
     for member in &set.members {
         assert_eq!(alerts_of(member, false).await, []);
@@ -87,27 +91,31 @@ async fn an_alert_of_one_member_is_known_to_all_and_acknowledged_at_the_leader()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_is_verified_against_what_the_replica_set_remembers() {
-    let set = ReplicaSet::start().await;
+    let set = ReplicaSet::start_without_key_work(3, limits()).await;
     let follower = set.follower().await;
-    let folder = tempfile::tempdir().unwrap();
+    let folder = set.folder().join(follower.id.to_string()).join("audit");
     let audit = &follower.keys.audit;
-    audit.open(folder.path());
-    let region = |n: u32| AuditAction::Unsealed { region: format!("eu-central-{n}") };
+    let region = |n: u32| AuditAction::Unsealed { region: format!("us-test-{n}") };
     for n in 0..3 {
         audit.record(AuditEvent::new(region(n)));
     }
-    crate::tests::until("the events are written", || async { audit.head().lines == 3 }).await;
+    let file = fs::read_dir(folder).unwrap().next().unwrap().unwrap().path();
+    until("the events are written", || async {
+        let text = fs::read_to_string(&file).unwrap();
+        text.contains("us-test-2") && text.lines().count() as u64 == audit.head().lines
+    })
+    .await;
+    let lines = audit.head().lines;
     turn(&set).await;
     let verify = || async { follower.key_admin().verify_audit(VerifyAuditRequest {}).await };
     let sound = verify().await.unwrap().into_inner();
     assert!(sound.valid && sound.problems.is_empty(), "{:?}", sound.problems);
-    assert_eq!((sound.member_id, sound.lines, sound.replicated_line), (follower.id, 3, 3));
+    assert_eq!((sound.member_id, sound.lines, sound.replicated_line), (follower.id, lines, lines));
     assert!(!sound.first.is_empty() && !sound.last.is_empty());
 
     // A line is changed: the log itself shows it, and so does what is remembered.
-    let file = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
     let text = fs::read_to_string(&file).unwrap();
-    fs::write(&file, text.replace("eu-central-2", "eu-central-9")).unwrap();
+    fs::write(&file, text.replace("us-test-1", "us-test-9")).unwrap();
     let changed = verify().await.unwrap().into_inner();
     assert!(!changed.valid && !changed.problems.is_empty());
     let alert = alerts_of(follower, false).await;
@@ -122,13 +130,16 @@ async fn a_log_is_verified_against_what_the_replica_set_remembers() {
     audit::keep_heads(&leader.serving(), &leader.keys.alerts, &[shorter]).await.unwrap();
     let reported = leader.keys.alerts.open();
     assert!(reported.iter().any(|alert| alert.member_id == 0 && alert.kind == "audit"), "{reported:?}");
-    audit.close(Duration::from_secs(30)).await;
     set.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_log_there_is_nothing_to_verify() {
-    let set = ReplicaSet::start().await;
+    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    // A file stands where the log's directory belongs.
+    fs::create_dir(set.folder().join("1")).unwrap();
+    fs::write(set.folder().join("1/audit"), "").unwrap();
+    set.elect(1).await;
     let refused = set.member(1).key_admin().verify_audit(VerifyAuditRequest {}).await.unwrap_err();
     assert!(refused.message().contains("can't open"), "{refused}");
     set.stop().await;

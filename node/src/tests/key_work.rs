@@ -342,7 +342,7 @@ async fn stop_scheduled_rotation(leader: &TestMember) {
 async fn order_ahead_of_settings(
     set: &ReplicaSet,
     member: &TestMember,
-    meanwhile: impl FnOnce(),
+    meanwhile: impl AsyncFnOnce(),
 ) -> KeyWorkResult {
     let order = KeyWorkOrder {
         term: member.term(),
@@ -364,7 +364,7 @@ async fn order_ahead_of_settings(
             report_keys(&member.rotator, &ReportKeysRequest::default()).await.unwrap().busy
         })
         .await;
-        meanwhile();
+        meanwhile().await;
         stop_scheduled_rotation(set.leader().await).await;
     };
     tokio::join!(work, settings).0
@@ -374,16 +374,26 @@ async fn order_ahead_of_settings(
 async fn an_order_that_overtakes_its_settings_is_done_when_they_arrive() {
     let set = with_settings(ReplicaSet::start_with_replicated_key().await).await;
     let member = set.follower().await;
-    let result = order_ahead_of_settings(&set, member, || ()).await;
+    let result = order_ahead_of_settings(&set, member, async || ()).await;
     assert_eq!((result.refusal.as_str(), master_version(member)), ("", 2));
     set.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_between() {
-    let set = with_settings(ReplicaSet::start_with_replicated_key().await).await;
+    let mut set = ReplicaSet::new(super::limits(), 1 << 30, true);
+    // The first denial is seen at once, and no further probe confirms or ends it during the test.
+    set.config.health.interval = crate::config::Span::millis(50);
+    set.config.health.confirm = crate::config::Span::secs(3600);
+    set.elect(3).await;
+    let set = with_settings(set).await;
     let member = set.follower().await;
-    let deny = || member.keys.access.remember_denials(&set.cmk, &[set.cmk.region().clone()].into());
+    let deny = async || {
+        set.kms_admin().disable(&set.cmk).unwrap();
+        let is_denied = || member.keys.alerts.open().iter().any(|alert| alert.kind == "denial_pending");
+        until("a pending denial", || async { is_denied() }).await;
+        set.kms_admin().enable(&set.cmk).unwrap();
+    };
     let result = order_ahead_of_settings(&set, member, deny).await;
     assert_eq!((result.help_code.as_str(), master_version(member)), (HelpCode::DenialPending.as_str(), 1));
     set.stop().await;

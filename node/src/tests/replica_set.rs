@@ -99,6 +99,17 @@ impl ReplicaSet {
         set
     }
 
+    /// `count` members whose leader has stopped its work on keys, alerts and audit heads. That work adds entries to the log at times that
+    /// a test can't know. Elections are off, because another leader would take the work up again.
+    pub async fn start_without_key_work(count: u64, limits: Limits) -> Self {
+        let mut set = Self::new(limits, 1 << 30, false);
+        set.pause_points.pause_at(&[PausePoint::KeyWorkFinished], 0);
+        set.elect(count).await;
+        set.members.iter().for_each(|member| member.raft().runtime_config().elect(false));
+        set.until_paused(async || false).await;
+        set
+    }
+
     /// A set without members.
     pub fn new(limits: Limits, max_log_bytes: u64, multi_region: bool) -> Self {
         let folder = TempDir::new().unwrap();

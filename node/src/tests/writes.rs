@@ -137,7 +137,7 @@ async fn upserts_insert_once_where_nothing_matches() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_wrong_or_without_effect_costs_no_entry() {
-    let set = ReplicaSet::start().await;
+    let set = ReplicaSet::start_without_key_work(3, crate::tests::limits()).await;
     let leader = set.leader().await;
     let mut documents = leader.documents();
     documents.insert(insert("rows", [doc! { "_id": 1 }])).await.unwrap();

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1 as pb;
 use coffer_replica::system_records::{Expect, PutError, put, remove};
-use coffer_replica::{Ineligible, PeerCall, PeerCallError, Serving, hand_over};
+use coffer_replica::{Ineligible, PausePoint, PeerCall, PeerCallError, Serving, hand_over};
 use coffer_storage::SystemKind;
 use coffer_storage::raft::Raft;
 use prost::Message;
@@ -85,7 +85,10 @@ async fn look_and_act(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Duratio
     let decision = decide(&observation.situation);
     rotator.show(notices(&observation.situation));
     match decision {
-        Decision::Finished => return IDLE_PERIOD,
+        Decision::Finished => {
+            serving.reach(PausePoint::KeyWorkFinished).await;
+            return IDLE_PERIOD;
+        }
         Decision::Wait => {}
         Decision::Store { targets, why } => {
             tracing::info!(why, "key operations changed");

@@ -16,6 +16,8 @@ pub use present::{MemberPausePoints, PausePoints};
 /// A place in the leader's work. The leader reaches each point right after the step that the point's name describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PausePoint {
+    /// The leader has stored the members' reports, alerts and audit heads, and has found no key operation to order.
+    KeyWorkFinished,
     /// A change of a tenant's record is committed. Most steps of erasures, conversions and cleanups end with such a change.
     TenantRecordStored,
     /// One database of a tenant that is being removed or erased is dropped.

@@ -145,7 +145,17 @@ impl PeerTrust {
     /// it. False for a member that this member has never heard of, which may have joined recently.
     pub fn was_removed(&self, member: u64, log: &LogStore) -> bool {
         applied_members(log).is_some_and(|(index, members)| {
-            !members.contains(&member) && self.known.borrow().was_member_before(member, index)
+            if members.contains(&member) {
+                return false;
+            }
+            let known = self.known.borrow();
+            match known.own {
+                Some(_) => known.was_member_before(member, index),
+                // Before `start`, which waits for the rollback check, only the log knows the former members.
+                None => {
+                    log.peer_keys().seen.iter().any(|seen| seen.member_id == member && seen.index < index)
+                }
+            }
         })
     }
 

@@ -272,7 +272,7 @@ async fn merge_that_fails_on_a_match_still_inserts_the_other_rows() {
 async fn merge_that_has_written_is_not_refused_by_a_full_queue_of_reads() {
     const ROWS: i32 = 12_000;
     let limits = Limits { max_concurrent_reads: 1, max_queued_reads: 0, ..limits() };
-    let set = ReplicaSet::start_with(1, limits, 1 << 30).await;
+    let set = ReplicaSet::start_without_key_work(1, limits).await;
     let leader = set.leader().await;
     let commands = Commands::of(leader);
     let reads = &leader.commands.reads;

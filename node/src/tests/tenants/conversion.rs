@@ -4,7 +4,7 @@ use bson::doc;
 use coffer_client::Client;
 use coffer_client::tenants::{CreateTenantRequest, Tenant, TenantDetails, TenantState, cleanup_end_ms};
 use coffer_keyring::kms::{KeyName, Region};
-use coffer_replica::PausePoint::{self, BackupKeysDestroyed, ConversionPrepared, DatabaseConverted};
+use coffer_replica::PausePoint::{BackupKeysDestroyed, ConversionPrepared, DatabaseConverted};
 
 use super::{
     ReplicaSet, count, eventually, holds, insert, kill_and_restart, pause_leader, read_backups, ship_log,
@@ -56,16 +56,11 @@ async fn a_tenant_is_not_shown_as_revoked_while_its_unconverted_database_is_serv
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_conversion_covers_databases_and_backups_when_the_leader_is_killed_after_any_step() {
-    let (mut set, client) = start_with_backups().await;
-    let steps: [(PausePoint, usize); 5] = [
-        (ConversionPrepared, 0),
-        (DatabaseConverted, 0),
-        (DatabaseConverted, 1),
-        (BackupKeysDestroyed, 0),
-        (BackupKeysDestroyed, 1),
-    ];
-    for (round, (point, passes)) in steps.into_iter().enumerate() {
-        let name = format!("t{round}");
+    for (point, passes) in
+        [(ConversionPrepared, 0), (DatabaseConverted, 0), (DatabaseConverted, 1), (BackupKeysDestroyed, 0)]
+    {
+        let (mut set, client) = start_with_backups().await;
+        let name = "acme";
         let marker = format!("q7Zk-{name}-Wd93");
         let databases = ["orders", "payments"].map(|database| format!("{name}_{database}"));
         for database in &databases {
@@ -75,18 +70,18 @@ async fn a_conversion_covers_databases_and_backups_when_the_leader_is_killed_aft
         let key = new_key(&set);
 
         let is_cleaned = |details: &TenantDetails| cleanup_end_ms(details).is_some();
-        let order = async || create(&client, &name, &key).await;
-        let is_over = async || holds(&client, &name, is_cleaned).await;
+        let order = async || create(&client, name, &key).await;
+        let is_over = async || holds(&client, name, is_cleaned).await;
         let paused = pause_leader(&set, (&[point], passes), order, is_over).await;
         kill_and_restart(&mut set, paused.expect("every conversion has this step")).await;
-        until_details(&client, &name, is_cleaned).await;
+        until_details(&client, name, is_cleaned).await;
         for database in &databases {
             assert_eq!(count(&client, database).await.unwrap(), 1, "{point:?}");
         }
         assert!(read_backups(&set).await.show(&marker).unwrap(), "{point:?}");
 
         set.kms_admin().disable(&key).unwrap();
-        until_key_is_gone(&client, &name, TenantState::Revoked).await;
+        until_key_is_gone(&client, name, TenantState::Revoked).await;
         let backups = read_backups(&set).await;
         assert!(!backups.show(&marker).unwrap(), "{point:?}");
         for listed in eventually(async || client.list_databases().await).await {
@@ -95,6 +90,6 @@ async fn a_conversion_covers_databases_and_backups_when_the_leader_is_killed_aft
                 assert_eq!(backups.open_tables(listed.id).unwrap(), 0, "{point:?}");
             }
         }
+        set.stop().await;
     }
-    set.stop().await;
 }

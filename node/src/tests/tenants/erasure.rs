@@ -8,8 +8,8 @@ use coffer_replica::PausePoint::{
 };
 
 use super::{
-    ReplicaSet, count, eventually, holds, insert, kill_and_restart, pause_leader, read_backups, set_rule,
-    ship_log, start_with_backups, until_details,
+    ReplicaSet, eventually, holds, insert, kill_and_restart, pause_leader, read_backups, set_rule, ship_log,
+    start_with_backups, until_details,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -38,7 +38,8 @@ async fn an_erasure_waits_until_the_members_clocks_reach_its_time() {
     }
     // The leader has considered both erasures by the time that the later order is carried out.
     until_details(&client, "urgent", is_erased).await;
-    assert_eq!(count(&client, "patient_shop").await.unwrap(), 1);
+    let waiting = until_details(&client, "patient", |_| true).await;
+    assert_eq!(waiting.erasure.unwrap().begun_ms, 0);
 
     set.set_clocks(WAIT_SECONDS.cast_signed() * 1000);
     until_details(&client, "patient", is_erased).await;
