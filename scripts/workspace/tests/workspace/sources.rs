@@ -47,9 +47,14 @@ fn crates_with_unsafe_code_or_debug_assertions_are_tested_with_them() {
 
 #[test]
 fn every_dependency_is_used() {
-    // Named only by generated code, by an attribute, or by a feature.
-    let indirect =
-        [("node", "coffer-aws"), ("proto", "bytes"), ("proto", "tonic-prost"), ("libs/testkit", "hex")];
+    // Named only by generated code, by an attribute, by a feature, or by a file of another crate that is included by its path.
+    let indirect = [
+        ("cluster-tests", "coffer-archive"),
+        ("node", "coffer-aws"),
+        ("proto", "bytes"),
+        ("proto", "tonic-prost"),
+        ("libs/testkit", "hex"),
+    ];
     let mut unused = Vec::new();
     for member in members().into_iter().filter(|member| member != "scripts/workspace/features") {
         let code: String = sources(&in_root(&member)).into_iter().map(|(_, text)| text).collect();
