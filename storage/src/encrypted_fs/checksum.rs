@@ -26,7 +26,7 @@ const READ_BYTES: usize = 256 << 10;
 /// Reads a file and compares it with its checksums, as far as it has any. Returns the size of the file.
 ///
 /// # Errors
-/// The file [is corrupted](SealedFsError::is_corruption), or the disk fails.
+/// The file [is corrupted](EncryptedFsError::is_corruption), or the disk fails.
 pub fn verify_checksums(disk: &dyn Disk, path: &Path) -> Result<u64> {
     let file = disk.open(path, OpenMode::Read).map_err(|error| EncryptedFsError::io("open", path, error))?;
     // A read of the header can overlap with the write that adds the checksum to it.

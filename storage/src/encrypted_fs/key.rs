@@ -65,7 +65,7 @@ impl EncryptionKey {
 
 impl fmt::Debug for EncryptionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SealingKey(version {}, redacted)", self.version)
+        write!(f, "EncryptionKey(version {}, redacted)", self.version)
     }
 }
 
