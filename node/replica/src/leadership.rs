@@ -1,6 +1,16 @@
 //! Confirms this member's leadership before a linearizable read, with Raft's ReadIndex protocol: a majority confirms
 //! the leader, which then waits until it has applied everything that was committed when the read arrived (Raft
 //! dissertation, section 6.4).
+//!
+//! There are three ways to get that confirmation:
+//! - A round of *heartbeats*, which openraft sends and the Raft task of each follower answers.
+//! - *Stored votes*: the leader asks only as many followers as make a majority for the vote on their disks. If all of
+//!   them still have this leader's vote, no later leader was elected. This is cheaper, because it doesn't wait for
+//!   their Raft tasks, and reads that wait together share one round (see `read_index`).
+//! - The optional *read lease*: a recent confirmation is reused. The lease lasts half as long as a follower refuses to
+//!   vote for another leader (openraft's *leader lease*), which leaves room for clocks that run at different speeds.
+//!
+//! `planted!` marks a deliberate bug that tests must detect. It is always false outside chaos builds.
 
 use std::cmp::min;
 use std::time::Duration;
@@ -22,12 +32,18 @@ const MAJORITY_ANSWERED: &str = "a majority of the members answered";
 
 /// Whether this member is the leader according to its Raft's `metrics`. No majority is asked, so another leader may
 /// already have been elected.
+///
+/// The metrics show leadership in two fields, and either is enough: `current_leader` comes from the member's committed
+/// vote, and `state` is its role.
 pub fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.current_leader == Some(metrics.id) || metrics.state.is_leader()
 }
 
 /// Runs `read` on Raft's internal state, in Raft's own task. Returns `None` if Raft has stopped or the member is
 /// stopping.
+///
+/// Use this for what Raft's metrics lack, or when the value must be current, such as the vote during a leadership
+/// transfer.
 pub(crate) async fn read_raft_state<T: Send + 'static>(
     member: &Member,
     raft: &Raft,
@@ -42,6 +58,9 @@ pub(crate) async fn read_raft_state<T: Send + 'static>(
 
 /// On a leader, the time since a majority last confirmed it. `None` before the first confirmation, and on other
 /// members.
+///
+/// A long silence means that the leader is cut off, and that its data may be stale. Callers use this to decide whether
+/// the leader still counts as up to date, for example for the access rights that it knows.
 pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
     // A sole voter is its own majority, but gets no answers to heartbeats that would renew `last_quorum_acked`.
     if metrics.state.is_leader() && metrics.membership_config.voter_ids().eq([metrics.id]) {
@@ -79,7 +98,7 @@ impl Serving {
     /// configured. Otherwise it asks a majority for their stored votes, if all members support that. It falls back on a
     /// round of heartbeats.
     ///
-    /// Only client reads use the lease, so that no write or key operation depends on a clock.
+    /// Only client reads use the lease, so that no write and no operation on encryption keys depends on a clock.
     ///
     /// # Errors
     /// `NotLeader` if this member doesn't lead, `ReadNotConfirmed` if no majority answers or the member is stopping,
@@ -88,6 +107,8 @@ impl Serving {
         &'a self,
         deadline: &'a Deadline,
     ) -> crate::Boxed<'a, Result<(), ServiceError>> {
+        // The features that all members support, according to the replicated records. `None` if there is no such record
+        // yet, or it is unreadable.
         let in_force = self.engine.system().recorded_features();
         let asks_for_votes = in_force.is_some_and(|features| features.has(Feature::StoredVotes));
         if !asks_for_votes || !self.read_lease.is_zero() || planted!(StaleRead) {
@@ -106,6 +127,9 @@ impl Serving {
 
 /// Implements [`linearize`]. No new heartbeats are needed if a majority has answered a message that was sent less than
 /// `lease` ago. A `lease` of zero always requires new answers.
+///
+/// If no majority answers, the error is `ReadNotConfirmed` after twice the longest election timeout. If the deadline
+/// comes sooner, two timers end together, and the error is either `ReadNotConfirmed` or `Deadline`.
 fn confirm<'a>(
     raft: &'a Raft,
     lease: Duration,
@@ -119,6 +143,8 @@ fn confirm<'a>(
         // Waiting longer for a majority is pointless, because the other members have started an election by then. They
         // wait for openraft's leader lease and then their election timeout, each at most `election_timeout_max`.
         let silence = Duration::from_millis(2 * raft.config().election_timeout_max);
+        // `true` has openraft send heartbeats at once if the last confirmation is too old, instead of waiting for the
+        // periodic ones.
         let option =
             LinearizerOption::new(Some(lease), true).with_wait_timeout(min(silence, deadline.left()));
         let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
@@ -145,6 +171,9 @@ fn confirm<'a>(
 }
 
 /// Waits until this member has applied the entry at `index`, whether or not it is the leader.
+///
+/// Besides linearizable reads, this serves requests that must see a certain earlier write, such as a client's own write
+/// on a follower.
 ///
 /// # Errors
 /// `Deadline` if the deadline passes first, and `ReadNotConfirmed` if the member is closing its databases.

@@ -1,4 +1,4 @@
-//! Step 5 of the boot: creates and locks the data directory.
+//! Step 5 of the boot (`boot/mod.rs` lists all steps): creates and locks the data directory.
 //!
 //! Invariant: no file in the directory is accessed before the lock is held, so that two processes never work on the
 //! same data.
@@ -17,8 +17,10 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Creates the directory if it is missing, accessible only to its owner, and locks it. If the disk is nearly full,
-    /// also deletes the ballast file to make room for the start.
+    /// Creates the directory if it is missing, accessible only to its owner, and locks it.
+    ///
+    /// Also deletes the *ballast* if the disk has less free space than that file holds. The ballast is a file of zeros
+    /// that reserves space for a start on a full disk. The running member creates it again once there is room.
     ///
     /// # Errors
     /// [`BootError::Locked`] if another process holds the lock, and [`BootError::Directory`] if the file system fails.
@@ -30,7 +32,8 @@ impl DataDir {
         };
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| io("be made", error))?;
         let parent = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-        // Sync the parent, or a power loss could remove a new data directory, and the member's vote with it.
+        // Sync the parent, or a power loss could remove a new data directory, and the member's Raft vote with it. Only
+        // the immediate parent is synced, even if its ancestors were just created too.
         File::open(parent).and_then(|dir| dir.sync_all()).map_err(|error| io("be synced", error))?;
         let meta = path.metadata().map_err(|error| io("be read", error))?;
         if meta.mode() & 0o077 != 0 {
@@ -53,18 +56,26 @@ impl DataDir {
         }
     }
 
-    /// The directory in which a new member creates its Raft log. The log moves to `raft-N` when encryption is turned on
-    /// or off, so this directory may no longer exist.
+    /// The directory in which a new member creates its Raft log. The boot only checks whether it exists, as a sign that
+    /// the member has started before.
+    ///
+    /// Don't use this to find the log. Each time encryption is turned on or off, the log is rewritten into `raft-N`,
+    /// where N is the log's generation in the keystore, so this directory may no longer exist.
+    /// `StorageOptions::raft_dir` gives the current one.
     pub(crate) fn log_dir(&self) -> PathBuf {
         self.path.join("raft")
     }
 
-    /// The directory of the audit log.
+    /// The directory of the audit log, which records events such as the member's starts and changes of its keys.
+    /// Opening that log creates the directory.
     pub(crate) fn audit_dir(&self) -> PathBuf {
         self.path.join("audit")
     }
 
     /// The total size of the file system that holds the data directory, in bytes, or 0 if it can't be determined.
+    ///
+    /// The default reserve of free space, which writes must leave on the disk, is a share of this size. With 0, the
+    /// reserve is its minimum.
     pub(crate) fn disk_bytes(&self) -> u64 {
         rustix::fs::statvfs(&self.path).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
     }

@@ -3,6 +3,10 @@
 //! Each queued write gets a sequence number. The sync thread notes the last number (the *mark*) when it takes the
 //! queue, and reports that mark after its sync. Writes that were queued during the sync have higher numbers, and so do
 //! not count as flushed. Log indexes could not serve as marks, because they are reused after a truncation.
+//!
+//! This module does no I/O. The *queue* has the log records that are not written yet, and the *sync thread*
+//! (`sync_thread.rs`) writes them to the log's files and syncs those. "Flushed", "synced" and "on stable storage" mean
+//! the same here.
 
 use std::collections::VecDeque;
 
@@ -16,7 +20,8 @@ struct Written {
     last: LogId,
 }
 
-/// The log's flushed position, and the appends that wait for a sync. Protected by the mutex of `KnownLog`.
+/// The log's flushed position, and the appends that wait for a sync. Protected by the mutex of `KnownLog`, the log's
+/// state in memory, which also has the queue.
 #[derive(Default)]
 pub struct Durability {
     /// The sequence number of the last write.
@@ -28,13 +33,17 @@ pub struct Durability {
 }
 
 impl Durability {
-    /// Creates the tracker for a log that ends at `last` and is completely synced.
+    /// Creates the tracker for a log that ends at `last` and is completely synced. Called when the log is opened, after
+    /// recovery has synced everything that it read.
     pub fn new(last: Option<LogId>) -> Self {
         Self { sequence: 0, pending: VecDeque::new(), flushed: last }
     }
 
     /// Records a queued write, and returns its sequence number. `last` is the last entry of an append, or `None` for a
     /// write without entries, such as a vote.
+    ///
+    /// The write is durable once `synced` gets a mark that is at least the returned number. A caller that doesn't wait
+    /// for the sync, as when it saves a committed vote, keeps the number to compare it with later marks.
     pub fn wrote(&mut self, last: Option<LogId>) -> u64 {
         self.sequence += 1;
         if let Some(last) = last {
@@ -68,8 +77,11 @@ impl Durability {
         self.wrote(None)
     }
 
-    /// Records that a snapshot or a purge has removed all entries up to `last`, where the log now ends. `last` counts
-    /// as flushed at once, because the database files contain it. Returns the sequence number of this change.
+    /// Records that a snapshot, a restore or a purge has emptied the log, which now ends at `last`. A purge that leaves
+    /// entries doesn't call this. Returns the sequence number of this change.
+    ///
+    /// `last` counts as flushed at once, because its effects are already durable in the files of the databases: the log
+    /// is never purged beyond a checkpoint.
     pub fn jumped(&mut self, last: LogId) -> u64 {
         self.pending.clear();
         self.flushed = Some(last);
@@ -87,12 +99,17 @@ impl Durability {
         }
     }
 
-    /// Whether all appended entries are on stable storage.
+    /// Whether no append waits for a sync. Votes and truncations may still be unsynced, and an append whose entries
+    /// were truncated can count as waiting until its sync.
+    ///
+    /// `save_vote` may return without a sync only if this is true, because openraft assumes that all entries before a
+    /// saved vote are stored.
     pub fn is_all_flushed(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// The id of the last entry on stable storage.
+    /// The id of the last entry on stable storage, or `None` if there is none. A truncation can lower it. The member
+    /// applies entries only up to this position, and the cache of recent entries keeps all later ones.
     pub fn flushed(&self) -> Option<LogId> {
         self.flushed
     }

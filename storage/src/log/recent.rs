@@ -2,6 +2,10 @@
 //!
 //! Invariant: the cache is empty, or a contiguous range that ends with the last entry of the log. The cache includes
 //! all entries that are not on stable storage yet, because those may not be readable from the files.
+//!
+//! An entry's *command* is its `Proposal`: an encoded write, which apply carries out on the databases once it is
+//! committed. Commands are not encrypted in memory, except for the parts that belong to tenants. Blank entries and
+//! changes of the membership have no command. "Flushed", "synced" and "on stable storage" mean the same here.
 
 use std::collections::VecDeque;
 
@@ -27,8 +31,11 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    /// Adds a copy of the log's next entry, and returns that copy. If the entry does not follow the last cached one,
-    /// the cache is emptied first, so that it stays contiguous.
+    /// Adds a copy of the log's next entry, and returns that copy, so that the record which the caller queues for the
+    /// disk can share its bytes. Doesn't enforce the limits: `shrink` does.
+    ///
+    /// If the entry does not follow the last cached one, the cache is emptied first, so that it stays contiguous. That
+    /// is only a safeguard and drops no unsynced entry, because the caller asserts that the log has no gap.
     pub(super) fn push(&mut self, entry: &Entry) -> &Entry {
         if self.entries.back().is_some_and(|last| last.log_id.index + 1 != entry.log_id.index) {
             self.clear();
@@ -48,6 +55,8 @@ impl Recent {
 
     /// Evicts the oldest entries while the cache exceeds its limits. Entries from the index `flushed_end` on always
     /// stay, because they are not on stable storage yet.
+    ///
+    /// Called after each sync of the log, and not after appends.
     pub(super) fn shrink(&mut self, flushed_end: u64) {
         while (self.bytes > MOST_BYTES || self.entries.len() > MOST_ENTRIES)
             && let Some(oldest) = self.entries.pop_front_if(|oldest| oldest.log_id.index < flushed_end)
@@ -57,32 +66,40 @@ impl Recent {
     }
 
     /// Removes the entries before the index `first` after a purge. They must not linger in memory, since they may
-    /// belong to a database that is being shredded.
+    /// belong to a database that is being *shredded*: it was dropped, and every readable trace of it is being
+    /// destroyed.
+    ///
+    /// This only releases the cache's references. It overwrites no bytes, and entries that `get` has returned live
+    /// until their readers drop them.
     pub(super) fn purge(&mut self, first: u64) {
         while let Some(oldest) = self.entries.pop_front_if(|oldest| oldest.log_id.index < first) {
             self.bytes -= size(&oldest);
         }
     }
 
-    /// The index of the oldest cached entry; `None` if the cache is empty.
+    /// The index of the oldest cached entry; `None` if the cache is empty. The log's reader takes entries before this
+    /// index from the files, and all others from the cache.
     pub(super) fn first(&self) -> Option<u64> {
         self.entries.front().map(|entry| entry.log_id.index)
     }
 
-    /// Removes the entries from the index `end` on.
+    /// Removes the entries from the index `end` on, when the log is truncated because they conflict with the leader's.
     pub(super) fn truncate(&mut self, end: u64) {
         while let Some(last) = self.entries.pop_back_if(|last| last.log_id.index >= end) {
             self.bytes -= size(&last);
         }
     }
 
-    /// Removes all entries.
+    /// Removes all entries. Called when a snapshot, a restore or a purge empties the log.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// Returns the entries `start..end`, up to about `budget` bytes but at least one. Returns `None` if the range is
-    /// empty or not completely cached.
+    /// Returns the entries `start..end`, or as many of the first ones as fit into `budget` bytes of commands, but at
+    /// least one. Returns `None` if the range is empty or not completely cached.
+    ///
+    /// The log's reader splits its range at `first`, and asks here only for the cached part. It treats `None` as an
+    /// error and doesn't fall back on the files, which may lack these entries or still have truncated ones.
     pub(super) fn get(&self, start: u64, end: u64, budget: u64) -> Option<Vec<Entry>> {
         let first = self.first()?;
         let from = usize::try_from(start.checked_sub(first)?).ok()?;

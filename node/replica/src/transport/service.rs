@@ -1,4 +1,16 @@
 //! The gRPC service that answers the Raft calls of other members.
+//!
+//! Terms:
+//! - A *committed* vote is one that a majority has granted, so it names an elected leader.
+//! - A follower's *lease* is the time after a message from its leader in which it refuses to vote for others.
+//! - A member's *stamp* reports its progress: its count of starts, its stored vote, and the last log id that it has
+//!   acknowledged. Peers record the highest stamp. In the *rollback check*, a starting member asks for these records,
+//!   and exits if one is newer than its own state, because its data directory was then replaced by an older one.
+//! - A member that needs entries which the leader has purged gets all databases instead. A *copy* sends them one by
+//!   one, each as it is when its turn comes, followed by its later writes. A *snapshot*, which only release 0.2.0 and
+//!   earlier send, has all databases as of one log entry.
+//! - A shutdown first marks the member as *stopping*: it still serves, but refuses to become the leader. Later the
+//!   member *drains*, which ends the long-lived streams.
 
 use std::sync::Arc;
 
@@ -65,10 +77,15 @@ impl RaftService {
     }
 
     /// Converts a vote or pre-vote request of member `from` for Raft, and records the candidate's stamp for the
-    /// rollback check. `own_vote` is this member's current vote, which only a leadership transfer needs.
+    /// rollback check. The stamp is kept in memory, and stored with the log later.
+    ///
+    /// `own_vote` is this member's current vote, which only a leadership transfer needs. If that vote is for the leader
+    /// of the term just before the requested one, that leader has ordered the transfer, and the result lets Raft grant
+    /// the vote despite the lease.
     ///
     /// # Errors
-    /// The message has no vote, or the vote is already committed or is for a member other than the caller.
+    /// `INVALID_ARGUMENT` if the message has no vote. `FAILED_PRECONDITION` if the vote is already committed, or is for
+    /// a member other than the caller.
     fn vote_request(
         &self,
         from: u64,
@@ -89,6 +106,9 @@ impl RaftService {
 
 /// Checks that a call is addressed to `member` in its replica set, and returns the caller's member id. Every handler of
 /// a call between members does this first.
+///
+/// The id comes from the call's metadata, and is not authenticated here. On a TLS connection, the gRPC guard in
+/// `node/front` has already compared it with the caller's certificate. Without TLS, it is believed.
 ///
 /// # Errors
 /// `PERMISSION_DENIED` if the metadata is missing or names another replica set. `FAILED_PRECONDITION` if the call is
@@ -117,6 +137,8 @@ impl RaftRpc for RaftService {
     type CopyStream = ReceiverStream<Result<pb::CopyAnswer, Status>>;
     type StoredVoteStream = BoxStream<'static, Result<pb::StoredVoteResponse, Status>>;
 
+    /// Opens the stream on which a leader sends log entries and heartbeats. `Ok` means only that the stream is open:
+    /// the returned answers have the outcomes.
     async fn append(
         &self,
         request: Request<Streaming<pb::AppendRequest>>,
@@ -127,9 +149,14 @@ impl RaftRpc for RaftService {
         Ok(Response::new(answers))
     }
 
+    /// Answers a candidate's request for this member's vote, and adds this member's stamp. A refused vote is `Ok` too,
+    /// with `granted: false`.
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let from = self.admit(&request)?;
         let serving = self.serving()?;
+        // A transfer overrides the lease only if this member follows the leader that ordered it, which the own vote
+        // shows. The read gives `None` if this member is stopping or Raft has stopped, and the request then counts as
+        // an ordinary one.
         let own_vote = match request.get_ref().leadership_transfer {
             true => read_raft_state(&self.member, &serving.raft, |state| *state.vote_ref()).await,
             false => None,
@@ -139,6 +166,8 @@ impl RaftRpc for RaftService {
         Ok(Response::new(convert::vote_response_to_pb(&response, self.member.stamp())))
     }
 
+    /// Answers whether this member would vote for the caller, without changing its term or vote. A member asks this
+    /// before it starts an election, so that one that can't win doesn't depose the leader.
     async fn pre_vote(
         &self,
         request: Request<pb::VoteRequest>,
@@ -150,6 +179,9 @@ impl RaftRpc for RaftService {
         Ok(Response::new(convert::vote_response_to_pb(&response, self.member.stamp())))
     }
 
+    /// Opens a stream that answers each question with the vote on this member's disk. A leader asks before linearizable
+    /// reads: if a majority still has its vote, no later leader was elected. The stream stays open, so that a read
+    /// needs no new call.
     async fn stored_vote(
         &self,
         request: Request<Streaming<pb::StoredVoteRequest>>,
@@ -161,6 +193,9 @@ impl RaftRpc for RaftService {
         Ok(Response::new(stored_votes::answers(self.member.clone(), request.into_inner())))
     }
 
+    /// Starts to receive a copy of the databases, and cancels any earlier transfer. The leader's steps carry its vote,
+    /// chunks of databases, their later writes, and finally the order to install the copy. `Ok` means only that the
+    /// copy was accepted: the returned stream has the answers to the steps.
     async fn copy(
         &self,
         request: Request<Streaming<pb::CopyStep>>,
@@ -172,8 +207,16 @@ impl RaftRpc for RaftService {
         Ok(Response::new(copy.spawn(self.snapshots.busy.clone(), self.replace_snapshot())))
     }
 
-    /// Returns the next chunks of a source snapshot that this member made while it was the leader, so that the new
-    /// leader can finish sending a half-copied database.
+    /// Returns the next chunks of a *source snapshot* (an "export" in the protocol): the frozen state of one database,
+    /// which this member made for a copy while it was the leader. The new leader needs that same state to finish
+    /// sending a half-copied database, because its own database has changed since.
+    ///
+    /// The last chunk of the database has an empty `next`. A source snapshot that is missing or unreadable is no error:
+    /// the answer has no chunks, and the leader starts that database over from its own data.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` if this member is not serving, has closed its databases during the read, or the reading task has
+    /// panicked.
     async fn read_export(
         &self,
         request: Request<pb::ReadExportRequest>,
@@ -188,7 +231,12 @@ impl RaftRpc for RaftService {
         }
     }
 
-    /// Receives a view of all databases, which release 0.2.0 and earlier send instead of a copy.
+    /// Receives a snapshot of all databases, which release 0.2.0 and earlier send instead of a copy, and waits until
+    /// Raft has handled it. Returns this member's vote. Raft ignores an outdated snapshot, so `Ok` doesn't prove an
+    /// installation.
+    ///
+    /// Unlike `copy`, this cancels a running transfer before it has seen the sender's vote, so a deposed leader can
+    /// interrupt that transfer.
     async fn snapshot(
         &self,
         request: Request<Streaming<pb::SnapshotMessage>>,
@@ -209,6 +257,11 @@ impl RaftRpc for RaftService {
         Ok(Response::new(response))
     }
 
+    /// Handles the leader's announcement that it hands its leadership to a successor, which may be this member or
+    /// another. `accepted: true` means that Raft has taken the request, not that the successor was elected.
+    ///
+    /// Only the successor answers `accepted: false`: if it is stopping, has seen a newer vote, or has not stored the
+    /// leader's vote and last entry in time.
     async fn transfer_leader(
         &self,
         request: Request<pb::TransferLeaderRequest>,
@@ -233,6 +286,9 @@ impl RaftRpc for RaftService {
 
     /// Returns what this member has recorded about the caller, for the caller's rollback check. Unlike the other calls,
     /// this one is answered before this member serves, so that a cold start doesn't deadlock.
+    ///
+    /// The answer is the caller's highest stamp, or `NeverSeen` if none is recorded, or `StillSealed` while this
+    /// member's log, which has the records, is not open.
     async fn recall(
         &self,
         request: Request<pb::RecallRequest>,

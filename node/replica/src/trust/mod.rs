@@ -11,8 +11,15 @@
 //! - A member that has applied the removal of a peer recognizes that peer as removed without a leader, and after a
 //!   restart.
 //! - Peer keys are required from the moment that all members had a verified key, and then for as long as this member is
-//!   encrypted. Until then a certificate is enough, because the replica set may have a member of a release without peer
-//!   keys.
+//!   encrypted. Until then a peer needs no verified key, because the replica set may have a member of a release without
+//!   peer keys. A peer whose release has peer keys must always prove some key.
+//!
+//! Terms:
+//! - The *customer key* stays in a key service (KMS), and wraps each member's master key. A member is *sealed* until
+//!   KMS has unwrapped its master key.
+//! - A *challenge* is a secret encrypted with the customer key. A peer that answers it shows that it may use that key.
+//! - A member's *incarnation* counts its starts.
+//! - A member with encryption off has no master key. It makes a random peer key at each start, and verifies nobody.
 
 mod known_keys;
 
@@ -65,7 +72,9 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Whether the sender refuses data to peers that have only a certificate.
+    /// Whether the sender says that it refuses data to peers without a verified key. A new member, whose log is still
+    /// empty, then calls [`PeerTrust::require`] even before it trusts the claim, because it has no data to lose by a
+    /// lie.
     pub fn requires_keys(&self) -> bool {
         self.statement.required
     }
@@ -77,13 +86,15 @@ impl PeerTrust {
         Arc::new(Self { identity, tls: OnceLock::new(), known: watch::Sender::default() })
     }
 
-    /// Sets the TLS configuration, and whether outgoing calls to peers use TLS. Only the first call has an effect.
+    /// Sets the TLS configuration, and whether outgoing calls to peers use TLS. Only the first call has an effect. It
+    /// must precede [`Self::start`], which gives the peer key to the TLS layer.
     pub fn set_tls(&self, tls: Arc<MemberTls>, calls_with_tls: bool) {
         // Set once, at the start, before the first peer is called.
         let _ = self.tls.set((tls, calls_with_tls));
     }
 
-    /// Whether peers are called with TLS.
+    /// Whether this member calls its peers with TLS. False without a TLS configuration, and in a TLS mode below
+    /// `prefer`, where the member may accept TLS but still calls in plaintext.
     pub fn calls_with_tls(&self) -> bool {
         self.tls.get().is_some_and(|(_, calls)| *calls)
     }
@@ -101,6 +112,9 @@ impl PeerTrust {
 
     /// Derives a new peer key if the master key's version has changed, and proves that key on new connections. Does
     /// nothing before [`Self::start`]. Blocks.
+    ///
+    /// The background task in `coffer_access` that verifies peers calls this whenever the wrap of the master key may
+    /// have changed, as after a rotation.
     ///
     /// # Errors
     /// The system has no memory or randomness for a key.
@@ -123,8 +137,13 @@ impl PeerTrust {
         self.known.borrow().own.clone()
     }
 
-    /// Checks that the other end of a connection may send and receive data, given the certificate and keys that it has
-    /// presented.
+    /// Checks that the other end of an incoming or outgoing connection may send and receive data. It needs a member's
+    /// certificate, and the rest depends on `peer.keys`, the peer keys that it has proven on this connection:
+    /// - An empty list: always refused. The peer is sealed, or has only a member's certificate.
+    /// - A list with the peer's verified key: always admitted.
+    /// - Only other keys, or `None` for a release without peer keys: admitted until keys are required.
+    ///
+    /// This doesn't check whether the peer is still a member: see [`Self::was_removed`].
     ///
     /// # Errors
     /// Why the peer is refused, as a sentence without its subject, such as "is not a member".
@@ -133,7 +152,8 @@ impl PeerTrust {
     }
 
     /// Records the members of the last applied membership, so that [`Self::was_removed`] can recognize them after their
-    /// removal.
+    /// removal. A member that is already recorded keeps its earlier log index. On a member with TLS, the task that
+    /// verifies peers calls this several times a second.
     pub fn note_members(&self, log: &LogStore) {
         if let Some((index, members)) = applied_members(log) {
             let seen = members.into_iter().map(|member_id| SeenMember { member_id, index });
@@ -143,6 +163,8 @@ impl PeerTrust {
 
     /// Whether `member` is known to be removed: it was in an earlier membership, and the last applied membership lacks
     /// it. False for a member that this member has never heard of, which may have joined recently.
+    ///
+    /// `coffer_access` uses this to refuse the calls of a removed peer, even while this member lags or has no leader.
     pub fn was_removed(&self, member: u64, log: &LogStore) -> bool {
         applied_members(log).is_some_and(|(index, members)| {
             if members.contains(&member) {
@@ -161,6 +183,10 @@ impl PeerTrust {
 
     /// Builds the message that introduces this member to a peer: its own key and the keys that it has verified, signed
     /// with its current key and its last few earlier keys. Returns `None` without TLS, or before [`Self::start`].
+    ///
+    /// A peer that knows an earlier key can thus trust the current one. Earlier keys are only in memory, so a restart
+    /// forgets them. The caller fills in the other fields: whether it accepts the peer's key, a challenge, an answer or
+    /// a failure.
     pub fn introduction(&self) -> Option<Introduction> {
         let (tls, _) = self.tls.get()?;
         let own = self.own()?;
@@ -188,14 +214,21 @@ impl PeerTrust {
         self.known.borrow().accepts(&claim.key)
     }
 
-    /// Accepts the sender's key in `claim`, after the sender has answered a challenge under the customer key. `members`
-    /// are the ids of the other current members, whose keys are never evicted to make room.
+    /// Makes the sender's own key in `claim` its only accepted key, replacing any other, even a newer one. The caller
+    /// must have checked the sender's answer to a challenge under the customer key. Does nothing if this member is not
+    /// encrypted.
+    ///
+    /// At most 64 keys are kept. `members` are the ids of the other current members, whose keys are never evicted to
+    /// make room.
     pub fn verified(&self, claim: &Claim, members: &BTreeSet<u64>) {
         self.change(|known| known.pin(&claim.key, members));
     }
 
     /// From now on, refuses data to peers that don't prove a verified key. Has no effect if this member is not
     /// encrypted.
+    ///
+    /// Called once this member has a verified key of every peer, and on a new member when a peer says that it requires
+    /// keys (see [`Claim::requires_keys`]).
     pub fn require(&self) {
         self.change(KnownKeys::require);
     }
@@ -214,7 +247,7 @@ impl PeerTrust {
     }
 
     /// Derives this member's peer key, has the TLS layer prove the key on new connections, and returns the key's public
-    /// record.
+    /// record. The record's `master_version` is 0 with encryption off.
     fn show(&self, keyring: &Keyring) -> Result<PeerKeyRecord, KeystoreError> {
         let (key, version) = keyring.peer_key()?;
         let public_key = Bytes::copy_from_slice(&key.public_key());

@@ -3,6 +3,20 @@
 //!
 //! Invariant: a database whose name matches a tenant's patterns is encrypted under that tenant's key, unless the
 //! database's catalog record has `awaits_conversion` set.
+//!
+//! Terms:
+//! - A tenant's *patterns* are names of databases, or prefixes that end in `*`.
+//! - A tenant is *being removed* once `is_removed` is set, and *removed* once its databases are dropped and
+//!   `removed_ms` is set. Its record stays, and keeps its patterns until they are *released*. An *erased* tenant has
+//!   also lost its keys.
+//! - A database's *slot* exists whether its RocksDB *instance* is open or not. `slot.lock()` takes no mutex: it returns
+//!   the `Lock` that every tenant's database has, locked or not.
+//! - A *section* is one database's part of a log entry, and a tenant's sections are encrypted with its key. The
+//!   *backlog* in a `Lock` has the sections that this member could not apply while the database was locked.
+//! - The *keystore* is the file behind `keyring()`. It has a *mark* for each tenant's database, with the tenant and any
+//!   conversion.
+//! - An *image* is the form in which snapshots and backups carry a tenant's database. A *source snapshot* is the frozen
+//!   state of one database from which a leader copies it to another member.
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, TenantId};
@@ -37,6 +51,8 @@ const MAX_RECORDS: usize = 5 * MAX_TENANTS;
 /// Other system records are validated by their proposer. A tenant's record must be checked during apply, because an
 /// entry just before this one may create a database with one of the tenant's names.
 ///
+/// In a replay where the admin database already has the entry, nothing is done, and the result is empty.
+///
 /// # Errors
 /// The disk fails, or a record of the admin database is unreadable.
 pub fn put(
@@ -47,6 +63,8 @@ pub fn put(
 ) -> Result<CommandResult, StorageError> {
     let databases = batch.databases;
     apply_to_database(batch, (log_id, command.now_ms), ADMIN, |admin| {
+        // Every member evaluates this command itself, and so without the inputs that only a leader has (`Leading`). The
+        // closure returns the changes, the events for change streams (none here), and the result.
         let mut effect = evaluate(admin, command, log_id.index, Evaluator::Members, Leading::default())?;
         if effect.result.error.is_none() {
             if let Some(why) = claim_names(databases, admin, action, &mut effect.changes)? {
@@ -91,9 +109,12 @@ fn claim_names(
     let freed = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name, false));
     let gained = after.keys().filter(|name| !before.contains_key(*name)).map(|name| (name, true));
     for (name, is_gained) in freed.chain(gained) {
+        // During a replay, the map can have a database that a later entry creates, and that the catalog lacks so far.
         let Some(record) = database_record(admin, name)? else { continue };
         // A database that is already under the tenant's key cannot leave the tenant. An existing database can join only
-        // if the record announces a conversion; otherwise the proposer did not know of that database.
+        // if the record announces a conversion; otherwise the proposer did not know of that database. The proposer sets
+        // `is_converting` if it sees any such database, and the flag then admits all that match. The leader clears it
+        // when no member can read them without the tenant's key any more.
         if !is_gained && !record.awaits_conversion {
             return Ok(Some(format!("the database {name} exists: drop it first")));
         } else if is_gained && !new.as_ref().is_some_and(|new| new.is_converting) {
@@ -113,6 +134,9 @@ fn claimed(tenant: Option<&TenantRecord>) -> &[String] {
 
 /// Returns the reason why the tenant record `new` may not replace `old` (`None` for a new tenant): a limit on tenants
 /// is reached, or a pattern overlaps those of another tenant. Returns `None` if the record is acceptable.
+///
+/// The patterns of removed tenants count too, until they are released. So unchanged patterns need no new check, even if
+/// a removed tenant returns.
 fn reason_to_refuse(
     tenants: &TenantRecords,
     old: Option<&TenantRecord>,
@@ -133,8 +157,11 @@ fn reason_to_refuse(
     Some(format!("{pattern} overlaps the databases of the tenant {}", other.name))
 }
 
-/// Puts an existing database under its tenant's key, without closing the database. Its earlier files and log entries
-/// are replaced in the background. The result is a refusal if the database does not await this conversion.
+/// Puts an existing database under its tenant's key, without closing the database. The result is a refusal if the
+/// database does not await this conversion, and otherwise empty.
+///
+/// The database's earlier files and log entries are replaced in the background, because the keystore records the
+/// conversion: a rotation of the database's key rewrites the files, and the log is shredded as after a drop.
 ///
 /// Three steps become durable in this order: the database is flushed, the keystore records its tenant, and the admin
 /// database clears `awaits_conversion`. So whenever the keystore says that the tenant's key is needed, the files have
@@ -173,12 +200,15 @@ pub fn convert(
         Some(None) => result = refused(DocumentError::illegal_operation("the database awaits no conversion")),
         None => {}
     }
-    // If this entry has converted the database, now or before a restart, remember the newest log time in its records.
-    // The leader has supplied that time, because this member may be unable to read the database from now on.
+    // If this entry has converted the database, now or before a restart, remember the newest log time in the database's
+    // retry records. Log time is the clock by which those records expire, and a new leader continues it from the newest
+    // time in any database. The leader has supplied the time, because this member may be unable to read the database
+    // from now on.
     let conversion = databases.keyring().tenant_of(id).and_then(|mark| mark.conversion);
     if conversion.is_some_and(|conversion| conversion.log_index == log_id.index) {
         slot.iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.backlog().note_time(action.time_ms));
     }
+    // `add` writes to the database of the last `state_before` call, so select the admin database again.
     if batch.state_before(ADMIN, log_id)?.is_some() {
         batch.add(changes, None, log_id)?;
     }
@@ -186,8 +216,8 @@ pub fn convert(
 }
 
 /// Returns the catalog record of the database that `action` names, if the conversion is valid: the database has the
-/// expected id, awaits a conversion, and its name belongs to the expected tenant, which is not being removed. Otherwise
-/// returns `None`.
+/// expected id, awaits a conversion, and its name belongs to the expected tenant, whose removal has not begun.
+/// Otherwise returns `None`.
 fn record_to_convert(
     databases: &Databases,
     admin: &State,
@@ -203,6 +233,8 @@ fn record_to_convert(
 /// Performs this member's part of a conversion: flushes the database in `slot`, records its `tenant` in the keystore,
 /// and gives the slot a lock. If this member holds the tenant's key, the database stays available, and its new files
 /// use that key. Otherwise the database is locked until the key arrives.
+///
+/// The caller holds the structure lock, which is the lock that `remove_with_lock_held` needs.
 fn put_under_tenant_key(
     batch: &mut Batch<'_>,
     log_id: &LogId,
@@ -211,6 +243,7 @@ fn put_under_tenant_key(
     tenant: TenantId,
 ) -> Result<(), StorageError> {
     let databases = batch.databases;
+    // Fails if this member's encryption is off.
     databases.check_takes_images()?;
     let instance = databases.instance(slot.id())?;
     // Record the conversion as an empty write to the database. The first encrypted section then follows this entry on
@@ -230,12 +263,14 @@ fn put_under_tenant_key(
     databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
     let lock = Lock::new(databases.key_state(tenant), BacklogNote::default());
     instance.report_damage_to(&lock.damage);
+    // Have the tenant's key fetched if this member lacks it. This doesn't wait for the key.
     lock.key_state.want();
     if let Some(key) = lock.key_state.key() {
         instance.take_tenant_key(&key, databases.opener());
         lock.unlock();
     }
     databases.map_mut().convert(slot, lock);
+    // Have the background task that supervises tenants check this one, which has gained a database.
     databases.key_state(tenant).request_review();
     Ok(())
 }

@@ -6,6 +6,24 @@
 //! A flush can take seconds, and there can be thousands of databases. So a checkpoint flushes them before it takes the
 //! structure lock. Under the lock, it flushes only those that were opened or have had a backlog meanwhile. Otherwise a
 //! drop, which needs that lock inside apply, would wait for all the flushes, and so would every entry behind the drop.
+//!
+//! Terms:
+//! - A database's *slot* exists whether its RocksDB *instance* is open or not. `slot.loaded()` returns any open
+//!   instance, and `slot.instance()` only one that is not locked.
+//! - A *note* summarizes a database's files: their log position `writes_end`, and the statistics `closed_stats`, which
+//!   answer questions while the database is closed. A database with *pending work*, such as an index build, gets no
+//!   statistics, and so is kept open, and opened without waiting for a request.
+//! - Positions whose names end in `end` are exclusive: one more than the last log index. `checkpoint_index` is
+//!   inclusive.
+//! - A tenant's database is *locked* while this member can't serve it, mostly for lack of the tenant's key.
+//!   `slot.lock()` takes no mutex: it returns the `Lock` that every tenant's database has, locked or not.
+//! - The *backlog* in a `Lock` has the committed writes that could not be applied, one *part* for each log entry. New
+//!   parts are in memory until a checkpoint stores them in a file.
+//! - A tenant's database is *damaged* if its files are corrupted or unreadable. It then counts as locked, and its
+//!   instance as closed. *Isolating* it rebuilds its backlog from the log.
+//! - The *structure lock* is a mutex that keeps other threads from dropping, closing or replacing a database, and from
+//!   recording a checkpoint.
+//! - `planted!` marks a deliberate bug that tests must detect. It is always false outside chaos builds.
 
 use std::{
     cmp::Reverse,
@@ -45,6 +63,8 @@ impl Databases {
         self.checkpoint.load(Ordering::Acquire)
     }
 
+    /// Sets the index that `checkpoint_index` returns, in memory only and without any check. Called after a checkpoint
+    /// is recorded, by recovery, and when a snapshot is installed.
     pub(crate) fn set_checkpoint(&self, index: u64) {
         self.checkpoint.store(index, Ordering::Release);
     }
@@ -55,6 +75,9 @@ impl Databases {
     /// Returns false if nothing was recorded: no entry is applied yet, the databases are closed, or a later checkpoint
     /// exists.
     ///
+    /// The *checkpointer*, a background task, calls this on request, and when the log since the last checkpoint is too
+    /// large, is five minutes old, or has written too many databases. Restores, repairs and key rotations call it too.
+    ///
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn checkpoint(&self) -> Result<bool, StorageError> {
@@ -63,12 +86,16 @@ impl Databases {
 
     /// Whether the disk has room for all unflushed writes. Check this before flushing, because a flush that finds no
     /// space stops the member.
+    ///
+    /// No function in this file checks this itself. The checkpointer, the task that closes idle databases and the
+    /// sender of a copy do so before they flush.
     pub(crate) fn has_room_for_flush(&self) -> bool {
         self.space.free() >= self.opener.write_buffer_usage() as u64
     }
 
-    /// Asks the checkpointer for a checkpoint soon. Requests share one checkpoint, because thousands of tenants can ask
-    /// at once after a copy or a restart.
+    /// Asks the checkpointer for a checkpoint soon, and returns at once. Called after a tenant's stored backlog was
+    /// applied, because only a checkpoint deletes the backlog's files. Requests share one checkpoint, because thousands
+    /// of tenants can ask at once after a restart, or after this member has received a copy of the leader's databases.
     pub(in crate::engine) fn request_checkpoint(&self) {
         self.wants_checkpoint.store(true, Ordering::Release);
     }
@@ -114,7 +141,7 @@ impl Databases {
         let Some(through) = self.applied() else { return Ok(false) };
         let flushed = self.flush_ahead(is_over)?;
         let _structure = self.structure();
-        // After `close` the set is empty, so the record would claim writes that were never flushed. And a snapshot or
+        // After `close` there are no slots, so the record would claim writes that were never flushed. And a snapshot or
         // another checkpoint may have recorded a later index meanwhile.
         if self.is_closed() || through.index < self.checkpoint_index() {
             return Ok(false);
@@ -123,6 +150,7 @@ impl Databases {
             format: wire::FORMAT,
             through: Some(wire::log_id_to_pb(&through)),
             databases: Vec::new(),
+            // True only in the record of an installed snapshot, where the log may end before `through`.
             installed: false,
         };
         let mut open = Vec::new();
@@ -142,6 +170,9 @@ impl Databases {
                 None => record.databases.push(slot.note()),
             }
         }
+        // Flush the remaining databases, in parallel if there are many. Under the structure lock, a database yields no
+        // note only if it was found damaged. The check for damage below then fails the attempt, so that no record lacks
+        // a database.
         let notes = for_all(&open, |(slot, instance)| match is_over() {
             true => Err(StorageError::Cancelled),
             false => flushed_note(slot, instance)
@@ -164,11 +195,14 @@ impl Databases {
                     .push((slot.id(), self.note_backlog(&slot, backlog, &mut record.databases[at])?));
             }
         }
+        // Store and sync the record. It belongs to the live generation: the set of database directories that an
+        // installed snapshot replaces as a whole.
         self.log.write_checkpoint(self.keyring.generation().0, &record)?;
         // Delete applied backlog files only now: the previous record, which a crash would have left, lists them.
         for (id, count) in applied_files {
             (0..count).try_for_each(|number| self.backlog_files(id).remove(number))?;
         }
+        // The record is durable, so allow the log to be purged up to `through`.
         self.log.use_checkpoint(&record);
         self.set_checkpoint(through.index);
         Ok(true)
@@ -177,8 +211,9 @@ impl Databases {
     /// Flushes the open databases and updates their notes, before the checkpoint takes the structure lock. Returns the
     /// flushed instances.
     ///
-    /// A database whose flush fails is left out of the result. The checkpoint flushes it again under the lock, and
-    /// reports the error then, unless the database was merely closed meanwhile.
+    /// A database is left out of the result if `is_over` returns true, its flush fails, or its instance has left the
+    /// slot meanwhile (`advance_note` returns false). If it is still open, the checkpoint flushes it under the lock,
+    /// and reports any error then.
     fn flush_ahead(&self, is_over: &(impl Fn() -> bool + Sync)) -> Result<Flushed, StorageError> {
         let mut open = self.slots();
         open.retain(|slot| slot.instance().is_some());
@@ -194,6 +229,8 @@ impl Databases {
     }
 
     /// The number of databases that a restart would have to open, because they were written since the last checkpoint.
+    ///
+    /// The checkpointer takes a checkpoint when there are too many, to keep a restart short.
     pub(crate) fn written_since_checkpoint(&self) -> usize {
         let end = self.log.checkpoint_end();
         self.slots().iter().filter(|slot| slot.writes_end() > end).count()
@@ -251,6 +288,9 @@ impl Databases {
     /// closes at most `CLOSED_AT_ONCE`, and spares those that were used recently, so more than `most` can stay open.
     /// Blocks.
     ///
+    /// A background task calls this four times a second while too many databases are open, and a restore calls it as it
+    /// goes.
+    ///
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn close_beyond(&self, most: usize) -> Result<(), StorageError> {
@@ -271,10 +311,12 @@ impl Databases {
         Ok(())
     }
 
-    /// Flushes a database that was just locked, updates its note, and removes the instance from the slot. Blocks.
+    /// Flushes a database that was just locked, updates its note, and removes the instance from the slot, so that the
+    /// tenant's key can leave the memory. Blocks.
     ///
-    /// Returns the removed instance; `None` if the database is not open or is damaged. A damaged database is left to
-    /// [`Self::isolate_damaged`].
+    /// Returns the removed instance, which is not closed yet: when a tenant is locked, the caller withdraws the key
+    /// first and then closes the instance, so that its readers see a lock and not a drop. Returns `None` if the
+    /// database is not open or is damaged. A damaged database is left to [`Self::isolate_damaged`].
     ///
     /// # Errors
     /// The disk fails: the member must stop.
@@ -284,7 +326,9 @@ impl Databases {
     ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
         let _structure = self.structure();
         let Some(instance) = slot.loaded().filter(|instance| !instance.is_closed()) else { return Ok(None) };
-        // This is a restored database whose borrowed key was withdrawn. It can't be flushed, and is of no further use.
+        // Unlike `is_closed`, `check_open` also fails if the tenant's key was withdrawn. That happens here only in the
+        // engine of a restore, which borrows the key from the live engine. Such a database can't be flushed, and is of
+        // no further use.
         if instance.check_open().is_err() {
             return Ok(slot.unload());
         }
@@ -300,8 +344,8 @@ impl Databases {
         let bare =
             CheckpointDatabase { database_id: slot.id().0, writes_end, ..CheckpointDatabase::default() };
         slot.set_note(note_of(&instance).unwrap_or(bare));
-        // Stop compactions now: as soon as the structure lock is released, an image may hard-link the files, which must
-        // not change meanwhile.
+        // Stop compactions now: as soon as the structure lock is released, the files may be hard-linked into an image
+        // (the form in which snapshots and backups carry a tenant's database), and must not change meanwhile.
         instance.end_background_work();
         Ok(slot.unload())
     }
@@ -317,6 +361,8 @@ impl Databases {
     }
 
     /// Flushes the database with the most unflushed bytes, if it has at least `bytes` of them. Blocks.
+    ///
+    /// The checkpointer calls this when writes pause, because files are quicker to scan than memtables.
     ///
     /// # Errors
     /// The disk fails.
@@ -348,11 +394,13 @@ impl Databases {
         dirty
     }
 
-    /// Flushes a database if it is open and not locked. A flush that fails because the database was dropped, locked or
-    /// found damaged meanwhile, or because the member shuts down, is not an error.
+    /// Flushes a database if it is open and not locked, without updating its note. A flush that fails because the
+    /// database was dropped, locked or found damaged meanwhile, or because the member shuts down, is not an error. So
+    /// `Ok` doesn't prove that the writes are in files.
     pub(crate) fn flush(&self, slot: &DatabaseSlot) -> Result<(), StorageError> {
         let Some(instance) = slot.instance() else { return Ok(()) };
         match instance.flush() {
+            // `instance.is_closed()` is also true for a damaged database.
             Err(error) if !instance.is_closed() && !slot.is_locked() && !self.is_closed() => Err(error),
             _ => Ok(()),
         }
@@ -372,6 +420,7 @@ fn close_idle(slot: &DatabaseSlot) -> Result<bool, StorageError> {
         Ok(note) => {
             // The slot closes the instance only if nobody else holds a reference, so release this one first.
             drop(instance);
+            // A note without statistics means that the database has pending work, or is the admin database.
             Ok(note.closed_stats.is_some() && slot.close_idle(note))
         }
         Err(_) if instance.is_closed() => Ok(false),

@@ -1,7 +1,23 @@
 //! The methods of `Databases` that concern the databases of tenants: their keys, their backlogs, when their files can
 //! be trusted, and what happens when those files are damaged.
 //!
-//! A *backlog* holds the committed sections that this member could not apply, because the database was locked.
+//! Terms:
+//! - A *section* is one database's part of a log entry. A tenant's sections are encrypted with the tenant's key
+//!   (`SealedSection`).
+//! - A *backlog* holds the committed sections that this member could not apply, because the database was locked.
+//!   `backlog().note()` describes the backlog's files, and has the times of the database's newest sections.
+//! - `slot.lock()` takes no mutex. It returns the `Lock` that every tenant's database has, locked or not, with its key
+//!   state, damage and backlog. `Lock::lock` marks the database as locked.
+//! - A database's *note* (`CheckpointDatabase`) is the last recorded summary of its files. `note.writes_end` is one
+//!   more than the index of the last entry known to be in them. `slot.writes_end()` also counts later writes and the
+//!   backlog.
+//! - A tenant is *idle* while this member has not asked for its key, or has evicted the key after disuse.
+//! - A *conversion* puts an existing database under a tenant's key. The keystore, which `keyring` reads and writes, has
+//!   a *mark* for each tenant's database, with the tenant and any conversion.
+//! - An *image* is the form in which snapshots and backups carry a tenant's database: its encrypted files, its backlog
+//!   and the sender's key of the database.
+//! - A write is *published* once readers can see it. `applied()` and `published_index()` both name the last published
+//!   entry.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock, atomic::Ordering};
@@ -29,11 +45,19 @@ const LOG_BUDGET: u64 = 8 << 20;
 
 impl Databases {
     /// Whether a database belongs to a tenant and can't be served by this member now. False if it doesn't exist.
+    ///
+    /// A database is locked while this member lacks the tenant's key, until its backlog is applied, while its files may
+    /// be ahead of the published entry (see `ahead_until`), and while it is damaged. Requests are refused elsewhere, by
+    /// `instance`. This check serves callers such as those that must discard what they keep in memory about a locked
+    /// database.
     pub fn is_locked(&self, id: DatabaseId) -> bool {
         self.map().get(id).is_ok_and(|slot| slot.is_locked())
     }
 
     /// The tenant that owns a database; `None` if the database belongs to no tenant or doesn't exist.
+    ///
+    /// The answer comes from the database's slot, so it needs no key. The slot follows the keystore's mark, which a
+    /// conversion writes a moment earlier.
     pub fn tenant_of(&self, id: DatabaseId) -> Option<TenantId> {
         Some(self.map().get(id).ok()?.lock()?.key_state.id())
     }
@@ -44,12 +68,17 @@ impl Databases {
         let Some(slot) = self.id(name).and_then(|id| self.map().get(id).ok()) else { return false };
         let Some(lock) = slot.lock().filter(|lock| lock.is_locked()) else { return false };
         let note = lock.backlog().note();
-        // `note.wall_ms` covers only the sections before `note.wall_end`, so there must be no later write.
+        // Every section advances `note.wall_ms`, also one that is applied at once and never enters the backlog. But
+        // that time covers only the sections before `note.wall_end`, so there must be no later write.
         note.wall_ms < wall_ms && note.wall_end >= slot.writes_end()
     }
 
-    /// Whether a database exists and this member, as the leader, accepts writes for it. The leader refuses the writes
-    /// of a tenant whose backlog is full on some member. Doesn't check whether the database is locked.
+    /// Whether a database exists and this member, as the leader, would accept writes for it. The only reason for a
+    /// refusal is that the tenant's backlog is full on some member. Checks neither whether the database is locked nor
+    /// whether this member leads.
+    ///
+    /// Background work, such as index builds and expiry, uses this to skip databases. The writes of clients don't pass
+    /// through here.
     pub(in crate::engine) fn takes_writes(&self, id: DatabaseId) -> bool {
         self.map()
             .get(id)
@@ -57,8 +86,10 @@ impl Databases {
     }
 
     /// Requests the key of a database's tenant, which is fetched if the tenant is idle. Then waits until the database
-    /// is unlocked or refused, at most for `OPENING_LIMIT`. Does nothing for a database that belongs to no tenant.
-    /// Blocks.
+    /// is unlocked or refused, at most for `OPENING_LIMIT`. Refused means that the key service has not granted the key,
+    /// or that a repair has failed. Does nothing for a database that doesn't exist or belongs to no tenant. Blocks.
+    ///
+    /// The outcome is not returned: the caller's next access to the database fails if it is still locked.
     pub fn wake(&self, id: DatabaseId) {
         let Ok(slot) = self.map().get(id) else { return };
         if let Some(lock) = slot.lock() {
@@ -82,12 +113,17 @@ impl Databases {
             .clone()
     }
 
+    /// The notifications, shared by all tenants, by which the engine wakes the member's background tasks: a tenant's
+    /// key must be fetched, a tenant's state has changed, or a database was found damaged.
     pub(in crate::engine) fn signals(&self) -> &Signals {
         &self.signals
     }
 
     /// Returns the records of all tenants in `admin`, a state of the admin database. The newest result is cached, so
     /// that later calls need not decode all records again.
+    ///
+    /// A tenant's record has its id and name, the name patterns of its databases, its wrapped key and its settings.
+    /// Apply reads the records to find the owner of a database's name, and quotas are checked against them.
     ///
     /// # Errors
     /// A record is unreadable.
@@ -105,16 +141,18 @@ impl Databases {
         Ok(records)
     }
 
-    /// Discards the key state of a tenant that was removed.
+    /// Discards the key state of a tenant that was removed. This doesn't withdraw the key: the caller,
+    /// `Tenants::forget`, has done that by locking the tenant.
     pub(in crate::engine) fn forget_key_state(&self, tenant: TenantId) {
         self.key_states.lock().remove(&tenant);
     }
 
     /// Creates a closed and locked slot for the database that `note` describes, if the keystore marks it as a tenant's.
-    /// Returns `None` for any other database.
+    /// Returns `None` for any other database. Recovery, restores and the installation of a snapshot call this, and
+    /// insert the slot themselves.
     ///
-    /// The tenant's key is requested at once if the database has a backlog or pending work, or still has files from
-    /// before its conversion, which must be rewritten.
+    /// The tenant's key is requested at once if the database has a backlog or pending work such as an index build, or
+    /// still has files from before its conversion, which must be rewritten.
     pub(crate) fn tenant_slot(&self, note: CheckpointDatabase) -> Option<DatabaseSlot> {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id))?;
         let key_state = self.key_state(mark.id);
@@ -143,12 +181,16 @@ impl Databases {
     /// its backlog from the log as a restart would. The database thus loses no write, even if the log is purged before
     /// the repair. Blocks.
     ///
+    /// The repair task calls this when damage is reported. So do every checkpoint, before it lets the log be purged,
+    /// and the locking of a tenant.
+    ///
     /// # Errors
     /// The log can't be read: the member must stop.
     pub(crate) fn isolate_damaged(&self) -> Result<(), StorageError> {
         let slots = if self.has_tenants() { self.slots() } else { Vec::new() };
         for slot in slots {
             let Some(lock) = slot.lock().filter(|lock| lock.awaits_isolation()) else { continue };
+            // Hold back the next log entry, and then exclude drops, closes and checkpoints.
             let _between_entries = self.apply_turn();
             let _structure = self.structure();
             // While this thread waited for the locks, the database may have been dropped, replaced or isolated.
@@ -158,7 +200,8 @@ impl Databases {
             lock.lock();
             let note = self.with_conversion(slot.note());
             // Keep only the part of the backlog that is in files. The log has everything after that part, the last
-            // checkpoint and the last flush.
+            // checkpoint and the position in the note. The database's files may reach further than the note says, in
+            // which case the backlog repeats some of their writes.
             let mut backlog = Backlog::new(lock.backlog().note());
             let first = (self.checkpoint_index() + 1).max(note.writes_end).max(backlog.end());
             self.read_sealed_sections(first..=self.published_index(), |database, log_id, now_ms, sealed| {
@@ -170,6 +213,7 @@ impl Databases {
             *lock.backlog() = backlog;
             slot.set_note(note);
             slot.unload().iter().for_each(|instance| instance.close());
+            // Make open read snapshots release the instance, which they would otherwise keep in memory.
             self.forget_closed_versions();
             lock.damage.set_stage(RepairStage::Isolated);
         }
@@ -178,6 +222,9 @@ impl Databases {
 
     /// Reads the log entries with these `indexes`, and passes each encrypted section of a tenant to `take`, together
     /// with its database, its entry's id and its entry's wall time. Decrypts nothing. Blocks.
+    ///
+    /// Callers fill backlogs with the sections: that of a damaged database, and those of images that are being made or
+    /// installed.
     ///
     /// # Errors
     /// The errors of `take`; `Busy` if the log no longer has the entries; the disk fails.
@@ -207,7 +254,8 @@ impl Databases {
         Ok(())
     }
 
-    /// Checks that no crash has interrupted a repair of a database.
+    /// Checks that no crash has interrupted a repair of a database. Any failure to look up the marker, not only "not
+    /// found", counts as its absence.
     ///
     /// # Errors
     /// `DamagedImage` if the database's directory contains the `REPAIR_MARKER`.
@@ -228,12 +276,15 @@ impl Databases {
     ///
     /// Recovery can't read a locked database's position without the tenant's key, so the bound is the last entry of the
     /// log at the start. If that entry is truncated, applying any entry of a later term passes the bound too.
+    ///
+    /// The bound is the same for all databases. It is checked before a database is unlocked, and recorded in images.
     pub(crate) fn ahead_until(&self) -> Option<LogId> {
         self.last_at_start.filter(|last| Some(*last) > self.applied())
     }
 
-    /// Checks that this member can hold databases of tenants. The image of such a database comes with keys, which only
-    /// a member with encryption can store.
+    /// Checks that this member's encryption is on, which it needs to hold databases of tenants: their keys can be
+    /// stored only with encryption. Called before such a database arrives as an image in a snapshot, a copy or a
+    /// restore, and before a conversion.
     ///
     /// # Errors
     /// `Snapshot` if this member's encryption is off.
@@ -244,6 +295,9 @@ impl Databases {
 
     /// Gives access to the files of a database's backlog. They are encrypted with this member's key of the database
     /// alone, so they can be written and read without the tenant's key.
+    ///
+    /// This does no I/O. With encryption off the result has no keys, but such a member accepts no databases of tenants
+    /// (see `check_takes_images`).
     pub(crate) fn backlog_files(&self, id: DatabaseId) -> BacklogFiles {
         let keys: Arc<dyn KeySource> = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
         let keys = self.keyring.encryption_enabled().then_some(keys);
@@ -265,6 +319,8 @@ impl Databases {
         let id = DatabaseId(note.database_id);
         let held = lock.key_state.key().ok_or_else(|| lock.refusal())?;
         self.check_no_repair_marker(id)?;
+        // An instance holds the tenant's key in a `OnceLock`, because a converted database gets the key while it is
+        // already open. Here the key is set from the start.
         let instance = self.open_with(id, Arc::new(OnceLock::from(held)), note.writes_end == 0)?;
         instance.report_damage_to(&lock.damage);
         Ok(instance)
