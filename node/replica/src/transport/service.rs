@@ -7,8 +7,8 @@
 //!   acknowledged. Peers record the highest stamp. In the *rollback check*, a starting member asks for these records,
 //!   and exits if one is newer than its own state, because its data directory was then replaced by an older one.
 //! - A member that needs entries which the leader has purged gets all databases instead. A *copy* sends them one by
-//!   one, each as it is when its turn comes, followed by its later writes. A *snapshot*, which only release 0.2.0 and
-//!   earlier send, has all databases as of one log entry.
+//!   one, each as it is when its turn comes, followed by its later writes. A *snapshot*, the older form, has all
+//!   databases as of one log entry.
 //! - A shutdown first marks the member as *stopping*: it still serves, but refuses to become the leader. Later the
 //!   member *drains*, which ends the long-lived streams.
 
@@ -231,9 +231,9 @@ impl RaftRpc for RaftService {
         }
     }
 
-    /// Receives a snapshot of all databases, which release 0.2.0 and earlier send instead of a copy, and waits until
-    /// Raft has handled it. Returns this member's vote. Raft ignores an outdated snapshot, so `Ok` doesn't prove an
-    /// installation.
+    /// Receives a snapshot of all databases, and waits until Raft has handled it. A leader sends this instead of a copy
+    /// if it runs release 0.2.0 or earlier, or while `Feature::Effects` is not in force. Returns this member's vote.
+    /// Raft ignores an outdated snapshot, so `Ok` doesn't prove an installation.
     ///
     /// Unlike `copy`, this cancels a running transfer before it has seen the sender's vote, so a deposed leader can
     /// interrupt that transfer.
