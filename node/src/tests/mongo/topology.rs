@@ -79,7 +79,7 @@ async fn a_leader_without_a_majority_stops_being_primary_and_ends_its_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_serve_reads_that_prefer_them_once_they_have_the_sessions_writes() {
-    let set = ReplicaSet::start().await;
+    let set = ReplicaSet::start_without_key_work(3, limits()).await;
     let address = &set.follower().await.address;
     let mut leader = Wire::open(&set.leader().await.address).await;
     let mut follower = Wire::open(address).await;
