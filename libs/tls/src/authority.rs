@@ -234,6 +234,10 @@ impl Authority {
     ) -> Result<Zeroizing<String>, TlsError> {
         let failed = |error| TlsError::new(path, error);
         holder.check().map_err(|reason| TlsError::new(path, reason))?;
+        if self.certificate.not_after <= SystemTime::now() {
+            let reason = "the CA has expired, and so would this certificate: create a new CA with `coffer certs --dir new create-ca CLUSTER_ID`";
+            return Err(TlsError::new(path, reason));
+        }
         let until = until.unwrap_or_else(|| SystemTime::now() + DAY * holder.days());
         let mut params = params(&holder.name(), until.min(self.certificate.not_after));
         params.is_ca = IsCa::ExplicitNoCa;
@@ -349,4 +353,20 @@ fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<(), TlsErr
 
 fn exists(path: &Path) -> TlsError {
     TlsError::new(path, "it already exists: renew it, move it away, or choose another directory")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expired_ca_renews_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut authority = Authority::create(folder.path(), "cluster").unwrap();
+        let path = authority.issue(&Holder::Client("ada".to_owned()), None).unwrap();
+        let before = std::fs::read(&path).unwrap();
+        authority.certificate.not_after = SystemTime::now() - DAY;
+        assert!(authority.renew(&path, None).unwrap_err().to_string().contains("the CA has expired"));
+        assert_eq!(std::fs::read(&path).unwrap(), before);
+    }
 }
