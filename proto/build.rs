@@ -43,10 +43,12 @@ const JSON: [&str; 4] =
     [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
 
 /// Public messages that were added after release 0.2.0. They can gain fields without breaking the driver's users.
-const NON_EXHAUSTIVE: [&str; 20] = [
+const NON_EXHAUSTIVE: [&str; 22] = [
     ".coffer.v1.ChangeTenantRequest",
     ".coffer.v1.CheckRetirementRequest",
     ".coffer.v1.CheckRetirementResponse",
+    ".coffer.v1.ConfirmTimeRequest",
+    ".coffer.v1.ConfirmTimeResponse",
     ".coffer.v1.DescribeTenantsRequest",
     ".coffer.v1.DescribeTenantsResponse",
     ".coffer.v1.EraseTenantRequest",

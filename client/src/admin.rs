@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::v1::admin_client::AdminClient;
 use coffer_proto::v1::{
-    AddMemberRequest, KeysRequest, KeysResponse, Member, PromoteMemberRequest, RemoveMemberRequest,
-    StateHashRequest, StateHashResponse, StatusResponse, TransferLeaderRequest,
+    AddMemberRequest, ConfirmTimeRequest, ConfirmTimeResponse, KeysRequest, KeysResponse, Member,
+    PromoteMemberRequest, RemoveMemberRequest, StateHashRequest, StateHashResponse, StatusResponse,
+    TransferLeaderRequest,
 };
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use futures::future::join_all;
@@ -141,6 +142,16 @@ impl Admin {
             .lead(request, |mut client, request| async move { client.transfer_leader(request).await })
             .await?;
         Ok(answer.leader_id)
+    }
+
+    /// Confirms that the members' clocks are right after they have jumped, so that documents and backups expire again and erasures begin.
+    /// `now_ms` is the time by a clock that the caller trusts, in milliseconds since 1970.
+    ///
+    /// # Errors
+    /// [`crate::Error::Refused`] if the members' clocks disagree with each other or with `now_ms`.
+    pub async fn confirm_time(&self, now_ms: i64) -> Result<ConfirmTimeResponse> {
+        let request = coffer_proto::message!(ConfirmTimeRequest { time_ms: now_ms });
+        self.lead(request, |mut client, request| async move { client.confirm_time(request).await }).await
     }
 
     /// Adds a member as a non-voting learner. Returns all members.

@@ -286,6 +286,24 @@ groups:
         annotations:
           summary: The copy of the data to a new or lagging member makes no progress
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0102"
+      - alert: CofferDiskSlow
+        expr: coffer_alerts{kind="disk_slow"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A member's disk hangs or is far slower than the others
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0103"
+      - alert: CofferClockDisagrees
+        expr: coffer_alerts{kind="clock_disagrees"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A member's clock disagrees with the replica set's time
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0110"
+      - alert: CofferTimeUnconfirmed
+        expr: coffer_alerts{kind="time_unconfirmed"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The time is in doubt, so nothing expires and no erasure begins
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0111"
 
   - name: coffer-admin
     rules:

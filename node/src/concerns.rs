@@ -4,37 +4,29 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use coffer_replica::RaftView;
-use coffer_replica::RaftWatch;
 use coffer_replica::{Concern, Member};
-use coffer_storage::raft::Raft;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use crate::config::ClusterSection;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Elections take a second or two; what lasts longer is worth a word.
+/// How long a member may leave the leader's messages unanswered before the leader's status says so.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
-pub(crate) async fn monitor_set(member: &Member, raft: &Raft, cluster: &ClusterSection) -> Infallible {
-    let watch = RaftWatch::new(raft);
+pub(crate) async fn monitor_set(member: &Member, cluster: &ClusterSection) -> Infallible {
+    let Ok(serving) = member.serving() else { return std::future::pending().await };
     // A member that has just started hears of its leader in a moment.
-    let mut ticks = interval_at(Instant::now() + 2 * POLL_INTERVAL, POLL_INTERVAL);
+    let mut ticks = interval_at(Instant::now() + Duration::from_secs(2), POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut leaderless: Option<Instant> = None;
     loop {
         ticks.tick().await;
-        let now = watch.current();
+        let now = serving.view();
         member.concern(Concern::Set, waits_for_set(&now, cluster));
-        leaderless = match now.leader().id {
-            Some(_) => None,
-            None => leaderless.or_else(|| Some(Instant::now())),
-        };
-        let lasts = leaderless.is_some_and(|since| since.elapsed() > TIMEOUT);
         let started = now.membership().voter_ids().next().is_some();
         let text = "there is no leader: a majority of the members is unreachable, so writes fail";
-        member.concern(Concern::Leader, (lasts && started).then(|| text.to_owned()));
+        member.concern(Concern::Leader, (started && serving.lacks_leader()).then(|| text.to_owned()));
         member.concern(Concern::Peers, silent(&now));
     }
 }

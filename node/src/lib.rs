@@ -31,6 +31,7 @@ pub mod simulation;
 mod test_pause;
 #[cfg(test)]
 mod tests;
+mod vitals;
 
 pub use process::end;
 pub use program::program;

@@ -134,6 +134,18 @@ pub fn abort_on_panic() {
     }));
 }
 
+/// How long this machine has been suspended since it booted. `Instant` doesn't count that time.
+#[expect(unsafe_code, reason = "the standard library can't read `CLOCK_BOOTTIME`")]
+pub(crate) fn suspended_time() -> Duration {
+    let read = |clock| {
+        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: `time` is valid for the write. If the call fails, `time` stays zero.
+        unsafe { libc::clock_gettime(clock, &raw mut time) };
+        Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32)
+    };
+    read(libc::CLOCK_BOOTTIME).saturating_sub(read(libc::CLOCK_MONOTONIC))
+}
+
 /// Each SIGHUP from now on.
 ///
 /// # Errors

@@ -429,6 +429,14 @@ impl Admin for FakeMember {
         Ok(Response::new(KeysResponse { member_id: status.member_id, ..hierarchy }))
     }
 
+    async fn confirm_time(
+        &self,
+        request: Request<coffer_proto::v1::ConfirmTimeRequest>,
+    ) -> Result<Response<coffer_proto::v1::ConfirmTimeResponse>, Status> {
+        let time_ms = request.into_inner().time_ms;
+        Ok(Response::new(coffer_proto::message!(coffer_proto::v1::ConfirmTimeResponse { time_ms })))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<TransferLeaderRequest>,

@@ -54,7 +54,13 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (Right::Acknowledge, &["KeyAdmin/AcknowledgeAlert"]),
     (
         Right::Operate,
-        &["Admin/AddMember", "Admin/PromoteMember", "Admin/RemoveMember", "Admin/TransferLeader"],
+        &[
+            "Admin/AddMember",
+            "Admin/ConfirmTime",
+            "Admin/PromoteMember",
+            "Admin/RemoveMember",
+            "Admin/TransferLeader",
+        ],
     ),
     (
         Right::OwnKey,
@@ -107,6 +113,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Members/HashDatabase",
             "Members/ReportKeys",
             "Members/ReportTenants",
+            "Members/ReportVitals",
             "Members/SendImage",
             "Members/TellStopping",
             "Members/TryTenantKey",

@@ -6,6 +6,7 @@ use std::sync::mpsc;
 use coffer_archive::{ArchiveError, Chain, LogReader, Manifest, RestorePlan};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::ArchivedDatabase;
+use coffer_replica::set_time::MAX_CORRECTION_MS;
 use coffer_storage::Features;
 use coffer_storage::{ADMIN, Engine, Restoration, on_wiped_stack};
 
@@ -81,6 +82,16 @@ pub fn replay(
             let index = state.index + 1;
             let term = entry.term;
             let time_ms = entry.time_ms;
+            if index <= plan.to_index
+                && time_ms > plan.to_ms.max(engine.now_ms().saturating_add(MAX_CORRECTION_MS))
+            {
+                return Err(ArchiveError::Refused(format!(
+                    "a wrong clock has dated the log entry {index} in the future, so the entries up to that time can't be told: \
+                     restore to a log index instead, such as --at {} for everything before that entry",
+                    state.index
+                ))
+                .into());
+            }
             if index > plan.to_index || time_ms > plan.to_ms {
                 break 'log;
             }

@@ -10,3 +10,5 @@ mod large_messages;
 pub mod mongo;
 pub mod server;
 mod short_status;
+
+pub use grpc::vitals::own_vitals;

@@ -26,7 +26,7 @@ use coffer_proto::v1::monitoring_server::MonitoringServer;
 use coffer_proto::v1::tenant_lifecycle_server::TenantLifecycleServer;
 use coffer_proto::v1::tenants_server::TenantsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
-use coffer_replica::{Member, MemberState};
+use coffer_replica::{Concern, Member, MemberState};
 use coffer_wire::Protocol;
 use futures::future::join_all;
 use socket2::SockRef;
@@ -226,12 +226,17 @@ impl Port {
     }
 }
 
-/// Keeps `grpc.health.v1` equal to the state of the member, for the whole server and for each public service.
+/// Keeps `grpc.health.v1` up to date, for the whole server and for each public service. A member is healthy if it serves and has a leader
+/// that a majority confirms.
 async fn report_health(member: Arc<Member>, reporter: HealthReporter) {
     let mut condition = member.watch();
+    let weak_member = Arc::downgrade(&member);
     drop(member);
     loop {
-        let serving = condition.borrow_and_update().state == MemberState::Serving;
+        // A change of the concerns changes the condition's reason, and so ends the wait below.
+        let is_serving = condition.borrow_and_update().state == MemberState::Serving;
+        let serving =
+            is_serving && weak_member.upgrade().is_some_and(|member| !member.has_concern(Concern::Leader));
         let status = if serving { ServingStatus::Serving } else { ServingStatus::NotServing };
         for service in [
             "",

@@ -38,7 +38,7 @@ pub struct Keys {
 impl Keys {
     /// What `member` holds that uses the customer's key by `access`.
     pub fn new(member: Arc<Member>, access: Arc<KeyAccess>) -> Arc<Self> {
-        let alerts = Arc::new(Alerts::new(member.identity().member_id.0, member.clock().clone()));
+        let alerts = Arc::new(Alerts::new(member.identity().member_id.0, member.clock()));
         Arc::new(Self {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),

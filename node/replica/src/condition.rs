@@ -83,7 +83,7 @@ pub enum Concern {
     Key,
     /// The replica set has not been initialized yet, or this member has not been added to it.
     Set,
-    /// This member has known no leader for some time.
+    /// No majority has confirmed a leader for some time, or this member can't reach that leader.
     Leader,
     /// This member leads, and some other members don't answer it.
     Peers,
@@ -109,6 +109,11 @@ impl Concern {
 pub(super) struct Concerns(BTreeMap<Concern, String>);
 
 impl Concerns {
+    /// Whether `concern` is set.
+    pub(super) fn has(&self, concern: Concern) -> bool {
+        self.0.contains_key(&concern)
+    }
+
     /// Sets the text of `concern`, or clears the concern if `text` is `None`. Returns whether anything has changed.
     pub(super) fn set(&mut self, concern: Concern, text: Option<String>) -> bool {
         match text {

@@ -23,6 +23,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{Instant as _, LinearizerOption, RaftMetrics, RaftState};
 use tokio::time::timeout_at;
 
+use crate::confirmation::{GaveUp, while_confirmed};
 use crate::error::{LeaderHint, ServiceError};
 use crate::member::{Member, Serving};
 use crate::time::Deadline;
@@ -115,11 +116,11 @@ impl Serving {
             return confirm(&self.raft, self.read_lease, deadline);
         }
         Box::pin(async move {
-            match timeout_at(deadline.at(), self.read_index.get()).await {
+            match while_confirmed(&self.raft, deadline, self.read_index.get()).await {
                 Ok(Some(index)) => wait_applied(&self.engine, index, deadline).await,
                 // The votes did not confirm this leader. openraft decides, and gives the right error.
                 Ok(None) => linearize(&self.raft, deadline).await,
-                Err(_) => Err(ServiceError::Deadline(MAJORITY_ANSWERED)),
+                Err(gave_up) => Err(unconfirmed_read(gave_up)),
             }
         })
     }
@@ -147,15 +148,13 @@ fn confirm<'a>(
         // periodic ones.
         let option =
             LinearizerOption::new(Some(lease), true).with_wait_timeout(min(silence, deadline.left()));
-        let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
-            Err(_) => return Err(ServiceError::Deadline(MAJORITY_ANSWERED)),
+        let linearizer = match while_confirmed(raft, deadline, raft.get_read_linearizer(option)).await {
+            Err(gave_up) => return Err(unconfirmed_read(gave_up)),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 return Err(ServiceError::NotLeader(forward.into()));
             }
             Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => {
-                return Err(ServiceError::ReadNotConfirmed(
-                    "this member can't reach a majority of the members",
-                ));
+                return Err(unconfirmed_read(GaveUp::MajorityLost));
             }
             Ok(Err(RaftError::Fatal(_))) => {
                 return Err(ServiceError::ReadNotConfirmed("this member's Raft has stopped"));
@@ -184,4 +183,14 @@ pub async fn wait_applied(engine: &Engine, index: u64, deadline: &Deadline) -> R
         .map_err(|_| ServiceError::Deadline("this member had applied the requested index"))?
         .map_err(|_| ServiceError::ReadNotConfirmed("this member is closing its databases"))?;
     Ok(())
+}
+
+/// The error of a read that has stopped waiting for a majority.
+fn unconfirmed_read(gave_up: GaveUp) -> ServiceError {
+    match gave_up {
+        GaveUp::Deadline => ServiceError::Deadline(MAJORITY_ANSWERED),
+        GaveUp::MajorityLost => {
+            ServiceError::ReadNotConfirmed("this member can't reach a majority of the members")
+        }
+    }
 }

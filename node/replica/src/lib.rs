@@ -5,6 +5,7 @@
 //! - `propose` adds commands to the log and waits for their results. `sequencers` orders the writes of each database.
 //! - `leadership` and `read_index` confirm that this member is still the leader, for linearizable reads.
 //! - `transfer` changes the leader, and `membership` adds, promotes and removes members.
+//! - `set_time` keeps the time that a majority agrees on, and `confirmation` when a majority last confirmed a leader.
 //! - `system_records` writes the replica set's own records, such as settings and users.
 //! - `trust` decides which peers may send and receive data.
 //! - `scheduler` runs background work so that every database and tenant gets its turn.
@@ -17,6 +18,7 @@
 mod channels;
 mod commit;
 mod condition;
+mod confirmation;
 mod early_election;
 mod error;
 mod failed_validation;
@@ -42,6 +44,7 @@ mod refusal;
 mod requests;
 pub mod scheduler;
 mod sequencers;
+pub mod set_time;
 mod set_up;
 mod span;
 pub mod state_hash;
@@ -63,7 +66,7 @@ pub use joint_membership::complete_joint_membership;
 pub use leadership::{linearize, refuse_unless_leader, wait_applied};
 pub use leadership_watch::{LeadershipWatch, each_term};
 pub use log_clock::{LogClock, term_that_has_begun};
-pub use member::{Limits, Member, MemberIdentity, PeerRecord, Serving, has_cluster};
+pub use member::{DEFAULT_PRIORITY, Limits, Member, MemberIdentity, PeerRecord, Serving, has_cluster};
 pub use pause_points::{PausePoint, PausePoints};
 pub use peer_calls::{
     MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce,

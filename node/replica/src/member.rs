@@ -31,14 +31,18 @@ use crate::read_index::ReadIndex;
 use crate::requests::Requests;
 use crate::scheduler::Scheduler;
 use crate::sequencers::Sequencers;
+use crate::set_time::SetTime;
 use crate::trust::{PeerTrust, Showing};
+
+/// The `raft.priority` of a member whose configuration names none.
+pub const DEFAULT_PRIORITY: u32 = 1;
 
 /// The process-wide state of one member, shared by the startup code, the network services and the health monitors. It
 /// exists in every state, also while the member is sealed. What needs keys and a running Raft is in [`Serving`].
 pub struct Member {
     identity: MemberIdentity,
     limits: Limits,
-    clock: Clock,
+    time: SetTime,
     pause_points: PausePoints,
     requests: Requests,
     started: Instant,
@@ -68,7 +72,7 @@ impl Member {
         Self::with_clock(identity, limits, Clock::system(), PausePoints::default())
     }
 
-    /// A member in the state Starting that reads the time from `clock`, and that a test can stop at `pause_points`.
+    /// A member in the state Starting whose machine has the wall clock `clock`, and that a test can stop at `pause_points`.
     pub fn with_clock(
         identity: MemberIdentity,
         limits: Limits,
@@ -81,7 +85,7 @@ impl Member {
             trust: PeerTrust::new(identity.clone()),
             identity,
             limits,
-            clock,
+            time: SetTime::new(clock),
             pause_points,
             requests: Requests::new(limits),
             started: Instant::now(),
@@ -111,14 +115,20 @@ impl Member {
         &self.limits
     }
 
-    /// The member's wall clock.
-    pub fn clock(&self) -> &Clock {
-        &self.clock
+    /// This member's view of the replica set's time.
+    pub fn time(&self) -> &SetTime {
+        &self.time
     }
 
-    /// The time on the member's wall clock, in milliseconds since 1970.
+    /// A clock that shows the replica set's time, for code that doesn't know the member.
+    pub fn clock(&self) -> Clock {
+        let time = self.time.clone();
+        Clock::new(move || time.now_ms())
+    }
+
+    /// The replica set's time, in milliseconds since 1970.
     pub fn now_ms(&self) -> i64 {
-        self.clock.now_ms()
+        self.time.now_ms()
     }
 
     /// The memory budget and the threads with which client requests run.
@@ -151,6 +161,11 @@ impl Member {
     /// concern is the customer key.
     pub fn concern_help(&self) -> Option<HelpCode> {
         self.concerns.lock().help()
+    }
+
+    /// Whether the member has this concern now.
+    pub fn has_concern(&self, concern: Concern) -> bool {
+        self.concerns.lock().has(concern)
     }
 
     /// Subscribes to changes of the state and its reason.
@@ -493,6 +508,11 @@ pub struct Serving {
     pub(crate) read_index: ReadIndex,
     pub(crate) proposals: ProposalQueue,
     pub(crate) sequencers: Arc<Sequencers>,
+    /// This member's `raft.priority`.
+    pub priority: u32,
+    /// When a majority last confirmed a leader, as far as this member knows. Until the member has heard of any, the start of Raft.
+    pub(crate) leader_confirmed_at: Mutex<tokio::time::Instant>,
+    time: SetTime,
     pause_points: MemberPausePoints,
 }
 
@@ -506,7 +526,8 @@ impl Serving {
         log: LogStore,
         keyring: Keyring,
     ) -> Self {
-        let clock = member.clock.clone();
+        let clock = member.clock();
+        let time = member.time.clone();
         let log_clock = LogClock::with_wall(move || clock.now_ms());
         let pause_points = member.pause_points.of_member(member.identity.member_id.0);
         let proposals = ProposalQueue::start(raft.clone());
@@ -524,13 +545,28 @@ impl Serving {
             read_index,
             proposals,
             sequencers,
+            priority: DEFAULT_PRIORITY,
+            leader_confirmed_at: Mutex::new(tokio::time::Instant::now()),
+            time,
             pause_points,
         }
     }
 
-    /// The time on the member's wall clock, in milliseconds since 1970.
+    /// The replica set's time, in milliseconds since 1970, for dates and schedules.
     pub fn now_ms(&self) -> i64 {
-        self.engine.now_ms()
+        self.time.now_ms()
+    }
+
+    /// The replica set's time for work that deletes or erases because time has passed. `None` while the time is in doubt, and such work
+    /// must wait.
+    pub fn trusted_now_ms(&self) -> Option<i64> {
+        self.time.trusted_now_ms()
+    }
+
+    /// Sets this member's `raft.priority`.
+    #[must_use]
+    pub fn with_priority(self, priority: u32) -> Self {
+        Self { priority, ..self }
     }
 
     /// Waits here if a test has asked the member to stop at `point`. In shipped programs, this function is empty.

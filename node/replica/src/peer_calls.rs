@@ -101,6 +101,14 @@ impl PeerCall {
         within(self.limit, self.stub.report_keys(request)).await
     }
 
+    /// Asks for the peer's clocks, the delay of its disk, and its priority.
+    ///
+    /// # Errors
+    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    pub async fn report_vitals(&mut self) -> Result<pb::Vitals, PeerCallError> {
+        within(self.limit, self.stub.report_vitals(self.route.request(pb::VitalsRequest {}))).await
+    }
+
     /// Asks for the state of the tenants on the peer.
     ///
     /// # Errors

@@ -343,7 +343,7 @@ impl Proposer {
             answer
         });
         let answer = async { answered.await.unwrap_or_else(|_| Err(interrupted(LeaderHint::default()))) };
-        let result = in_time(&self.deadline, answer).await;
+        let result = in_time(&self.serving.raft, &self.deadline, answer).await;
         check(result.map_err(|error| self.after_begin(error))?)
     }
 
@@ -427,7 +427,7 @@ pub(crate) fn propose_record(
                 Err(RaftError::Fatal(_)) => Err(interrupted(LeaderHint::default())),
             }
         };
-        in_time(&Deadline::after(limit), write).await
+        in_time(raft, &Deadline::after(limit), write).await
     })
 }
 

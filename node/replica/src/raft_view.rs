@@ -14,7 +14,7 @@ use openraft::{Instant as _, RaftMetrics, ServerState};
 use crate::error::LeaderHint;
 use crate::leadership::{leads, majority_silence};
 use crate::member::Serving;
-use crate::transfer::{answered_within, answers};
+use crate::transfer::{answered_within, answers, has_caught_up};
 
 /// How often [`raft_failed`] polls. It doesn't wait for changes of Raft's metrics, because every write would wake it.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -106,6 +106,11 @@ impl RaftView<'_> {
     /// On a leader, whether member `id` has answered a message of the last two seconds. `false` on other members.
     pub fn answers(&self, id: u64) -> bool {
         answers(&self.0, id)
+    }
+
+    /// On a leader, whether member `id` has nearly the whole log. `false` on other members.
+    pub fn has_caught_up(&self, id: u64) -> bool {
+        has_caught_up(&self.0, id)
     }
 
     /// On a leader, the ids of the other members that have not answered within `time`. Empty on other members.

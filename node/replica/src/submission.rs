@@ -7,12 +7,13 @@
 use std::sync::Arc;
 
 use coffer_proto::internal::v1::{Command, CommandResult};
-use coffer_storage::raft::{Proposal, TypeConfig};
+use coffer_storage::raft::{Proposal, Raft, TypeConfig};
 use coffer_storage::sequencer::{Request, confirmed, database_of};
 use coffer_storage::write_stages::WriteTrace;
 use openraft::errors::ClientWriteError;
 use tokio::time::timeout_at;
 
+use crate::confirmation::{GaveUp, while_confirmed};
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::gate::Permit;
 use crate::member::Serving;
@@ -98,12 +99,14 @@ impl Submission {
     ) -> Result<Vec<CommandResult>, ServiceError> {
         loop {
             let (ticket, is_measured) = match self {
-                Self::Queued(answer) => return Ok(vec![in_time(deadline, applied(answer)).await?]),
+                Self::Queued(answer) => {
+                    return Ok(vec![in_time(&serving.raft, deadline, applied(answer)).await?]);
+                }
                 Self::Sequenced { ticket, is_measured } => (ticket, is_measured),
             };
-            match in_time(deadline, sequenced(ticket)).await? {
+            match in_time(&serving.raft, deadline, sequenced(ticket)).await? {
                 Sequenced::Proposed(answer, results) => {
-                    return Ok(confirmed(results, in_time(deadline, applied(answer)).await?));
+                    return Ok(confirmed(results, in_time(&serving.raft, deadline, applied(answer)).await?));
                 }
                 Sequenced::Applied(results) => return Ok(results),
                 Sequenced::Unshared => return Ok(Vec::new()),
@@ -162,12 +165,16 @@ pub(crate) async fn applied(answer: Answer) -> Result<CommandResult, ServiceErro
     }
 }
 
-/// Awaits `write` until the deadline. A timeout gives `OutcomeUnknown`, because the write may still take effect.
+/// Awaits `write` until the deadline, or until this leader has lost its majority. Both give `OutcomeUnknown`, because the write may still take effect.
 pub(crate) async fn in_time<T>(
+    raft: &Raft,
     deadline: &Deadline,
     write: impl Future<Output = Result<T, ServiceError>>,
 ) -> Result<T, ServiceError> {
-    timeout_at(deadline.at(), write).await.unwrap_or(Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)))
+    while_confirmed(raft, deadline, write).await.unwrap_or_else(|gave_up| match gave_up {
+        GaveUp::Deadline => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
+        GaveUp::MajorityLost => Err(interrupted(LeaderHint::default())),
+    })
 }
 
 /// Converts openraft's error for a proposal. `ForwardToLeader` means that the command never entered the log, so nothing

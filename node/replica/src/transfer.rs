@@ -84,6 +84,11 @@ pub struct Ineligible {
 }
 
 impl Ineligible {
+    /// Only the members that are shutting down, for a transfer to a named successor. Unlike [`Self::known`], this never reads the disk.
+    pub fn stopping(log: &LogStore) -> Self {
+        Self { denied: BTreeSet::new(), peers: log.peer_memory().clone() }
+    }
+
     /// Collects what this member knows. The denials are read once, from the system records in `engine`. Shutdowns are
     /// looked up in the peer records of `log` at each check.
     pub fn known(engine: &Engine, log: &LogStore) -> Self {

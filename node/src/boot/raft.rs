@@ -57,7 +57,8 @@ pub(crate) fn run(
     tokio::spawn(elect_early(member.clone(), raft.clone()));
     member.serve(
         Serving::new(member.clone(), raft.clone(), engine, log, keyring)
-            .with_read_lease(section.read_lease()),
+            .with_read_lease(section.read_lease())
+            .with_priority(section.priority),
     );
 }
 

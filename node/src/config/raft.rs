@@ -16,6 +16,8 @@ pub struct RaftSection {
     pub election_timeout: Span,
     /// Whether a leader answers linearizable reads by itself while its followers have promised not to vote.
     pub lease_reads: bool,
+    /// How much this member is preferred as the leader. With 0, the member leads only while no other member can.
+    pub priority: u32,
     /// How long the sender of a snapshot waits for the receiver to take what was sent.
     pub snapshot_timeout: Span,
     /// How long a starting member waits in each round for its peers' memory of it.
@@ -28,6 +30,7 @@ impl Default for RaftSection {
             heartbeat_interval: Span::millis(200),
             election_timeout: Span::millis(1500),
             lease_reads: false,
+            priority: coffer_replica::DEFAULT_PRIORITY,
             snapshot_timeout: Span::secs(60),
             recall_timeout: Span::secs(2),
         }
@@ -42,6 +45,7 @@ impl RaftSection {
 
     /// Notes what is wrong.
     pub(super) fn check(&self, problems: &mut Problems) {
+        problems.unless(self.priority <= 1000, "raft.priority", "must be 0 to 1000");
         problems.unless(
             self.heartbeat_interval >= Span::millis(10),
             "raft.heartbeat_interval",

@@ -16,7 +16,7 @@ use crate::process;
 
 /// Everything that differs between a member in `cofferd` and a member in a test.
 pub(crate) struct Host {
-    /// The wall clock.
+    /// The machine's wall clock. The member compares it with those of its peers, and uses the time that a majority agrees on.
     pub(crate) clock: Clock,
     /// The disk of the Raft log and the databases. The keystore, the audit logs and the state files are always on the machine's disk.
     pub(crate) disk: Arc<dyn Disk>,

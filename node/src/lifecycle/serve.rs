@@ -9,6 +9,7 @@ use coffer_keys::{audit, inventory, rotation, settings};
 use coffer_proto::help::HelpCode;
 use coffer_replica::help::hint;
 use coffer_replica::{HandOverError, Ineligible, MemberState, hand_over, raft_failed};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::start::StartedMember;
@@ -17,6 +18,7 @@ use crate::announce::{announce_stopping, report_leadership};
 use crate::boot::Running;
 use crate::concerns::monitor_set;
 use crate::exit::Exit;
+use crate::vitals::{self, ClockFile};
 use crate::{capacity, leader};
 
 /// How long a member whose access was revoked looks for a successor. An available one takes over within milliseconds;
@@ -57,8 +59,12 @@ pub(super) async fn serve(
     let commands = &backups.commands;
     audit::serve(member, &keys.audit);
     tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
+    let mut own_tasks = JoinSet::new();
+    if let Ok(serving) = member.serving() {
+        own_tasks.spawn(vitals::watch(keys.clone(), serving, ClockFile::in_dir(&config.storage.data_dir)));
+    }
     let end = tokio::select! {
-        never = monitor_set(member, &raft, &config.cluster) => match never {},
+        never = monitor_set(member, &config.cluster) => match never {},
         never = report_leadership(&raft) => match never {},
         never = capacity::watch(keys) => match never {},
         never = rotation::complete_rotations(rotator) => match never {},
@@ -75,6 +81,7 @@ pub(super) async fn serve(
         reason = raft_failed(&raft) => End::Failed(format!("Raft: {reason}")),
         ended = &mut server => End::Failed(format!("the server ended: {ended:?}")),
     };
+    own_tasks.abort_all();
     let exit = match &end {
         End::Asked | End::Restart => Exit::Stopped,
         End::KeyLingers(reason) => {

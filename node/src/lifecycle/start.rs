@@ -23,6 +23,7 @@ use crate::boot::{BootError, DataDir, IdentityFile, Opened, Origin, Ports};
 use crate::config::{Config, MemoryPlan};
 use crate::exit::Exit;
 use crate::process::{hangups, possible_connections};
+use crate::vitals::ClockFile;
 use crate::{boot, machine_memory, metrics};
 
 /// A member that holds its ports and its data directory, and answers calls for its status. It has no keys and no data yet.
@@ -83,11 +84,19 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
             "storage.block_cache and storage.write_buffers leave requests little memory: set limits.memory"
         );
     }
+    if let Some(limit) = machine_memory::of_cgroup().filter(|limit| budget > *limit) {
+        tracing::warn!(
+            budget,
+            limit,
+            "the memory budget exceeds the cgroup's limit, so the kernel may kill this member: lower limits.memory"
+        );
+    }
     // Step 7.
     let access = KeyAccess::new(&config.encryption, identity.member_id)?;
     access.open_files(&config.storage.keyring_dir(), config.health.key_store());
     let member =
         Member::with_clock(identity, config.member_limits(), host.clock.clone(), host.pause_points.clone());
+    member.time().remember(ClockFile::in_dir(data_dir.path()).read());
     member.requests().memory().set_process(machine_memory::process(other_parts));
     let keys = Keys::new(member.clone(), access);
     let rotator = Rotator::new(keys.clone());
@@ -137,7 +146,7 @@ impl StartedMember<'_> {
         let mut revocation = pin!(wait_for_revocation(&rotator, unsealing, config));
         let options = StorageOptions {
             disk: self.host.disk.clone(),
-            clock: self.host.clock.clone(),
+            clock: rotator.member.clock(),
             memory: rotator.member.requests().memory().clone(),
             ..boot::storage_options(config, &self.data_dir)
         };

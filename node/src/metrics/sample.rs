@@ -218,7 +218,7 @@ fn take_raft(serving: &Serving) {
         gauge!("coffer_raft_role", "role" => name).set(flag(raft.role() == role));
     }
     gauge!("coffer_raft_term").set(number(raft.term()));
-    gauge!("coffer_raft_leader_id").set(number(raft.leader().id.unwrap_or(0)));
+    gauge!("coffer_raft_leader_id").set(number(serving.confirmed_leader().id.unwrap_or(0)));
     gauge!("coffer_raft_applied_index").set(index(serving.engine.databases().applied().as_ref()));
     gauge!("coffer_checkpoint_index").set(number(serving.engine.databases().checkpoint_index()));
     let unanswered = if raft.is_leader() { serving.since.elapsed().as_secs_f64() } else { 0.0 };

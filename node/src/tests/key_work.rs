@@ -390,8 +390,7 @@ async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_betwe
     let member = set.follower().await;
     let deny = async || {
         set.kms_admin().disable(&set.cmk).unwrap();
-        let is_denied = || member.keys.alerts.open().iter().any(|alert| alert.kind == "denial_pending");
-        until("a pending denial", || async { is_denied() }).await;
+        until("a pending denial", || async { member.has_alert("denial_pending") }).await;
         set.kms_admin().enable(&set.cmk).unwrap();
     };
     let result = order_ahead_of_settings(&set, member, deny).await;

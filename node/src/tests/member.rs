@@ -126,6 +126,11 @@ impl TestMember {
         handle.join().ok().flatten()
     }
 
+    /// Whether the member has an open alert of this kind, of its own or as the leader.
+    pub fn has_alert(&self, kind: &str) -> bool {
+        self.keys.alerts.open().iter().any(|alert| alert.kind == kind)
+    }
+
     pub fn serving(&self) -> Arc<Serving> {
         self.member.serving().unwrap()
     }

@@ -4,6 +4,7 @@
 mod access;
 mod alerts;
 mod cancelled;
+mod clocks;
 mod commands;
 mod cursors;
 mod flow;
@@ -23,6 +24,7 @@ mod slow_followers;
 mod snapshots;
 mod stopping;
 mod tenants;
+mod vitals;
 mod watch;
 mod write_stages;
 mod writes;

@@ -167,6 +167,7 @@ impl ReplicaSet {
                 let published = leader.raft().metrics().borrow_watched().last_applied;
                 let reports = engine.system().records(coffer_storage::SystemKind::MemberKeys).unwrap();
                 engine.system().recorded_features() == Some(Features::OWN)
+                    && self.members.iter().all(|member| member.member.time().trusted_now_ms().is_some())
                     && reports.len() == self.members.len()
                     && published == engine.databases().applied()
             })
@@ -176,9 +177,12 @@ impl ReplicaSet {
 
     /// Sets the wall clocks of all members forward by `ms`, or back if `ms` is negative.
     pub fn set_clocks(&self, ms: i64) {
-        for offset in self.clock_offsets.values() {
-            offset.fetch_add(ms, Ordering::Relaxed);
-        }
+        self.clock_offsets.keys().for_each(|id| self.set_clock(*id, ms));
+    }
+
+    /// Sets the wall clock of one member forward by `ms`, or back if `ms` is negative.
+    pub fn set_clock(&self, id: u64, ms: i64) {
+        self.clock_offsets[&id].fetch_add(ms, Ordering::Relaxed);
     }
 
     /// The administrator of the customer's keys.

@@ -37,6 +37,11 @@ pub async fn erase(
     require(serving.features(), Feature::TenantLifecycle)?;
     // Members destroy a record by destroying the keys of the files that have it.
     require_encryption(serving)?;
+    // The waiting time must not count from this member's own clock, which may be behind.
+    if keys.member.time().belief().time_ms.is_none() {
+        let why = "no majority of the members has agreed on the time yet: check their clocks, finish an upgrade, and retry";
+        return Err(Refusal::not_now(why).into());
+    }
     policy::ensure_receipt_key(serving).await?;
     let order = |tenant: &mut TenantRecord| {
         set_due(tenant, request.wait_seconds, serving.now_ms());
@@ -99,8 +104,7 @@ pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
 async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
     let erasure = tenant.erasure.unwrap_or_default();
     if erasure.begun_ms == 0 {
-        if erasure.due_ms <= serving.now_ms()
-            && store::edit(serving, tenant, |tenant| begin(serving, tenant)).await?.1
+        if is_due(serving, &erasure) && store::edit(serving, tenant, |tenant| begin(serving, tenant)).await?.1
         {
             store::audit(&backups.keys, &tenant.name, "its erasure has begun");
         }
@@ -128,12 +132,17 @@ async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) ->
     Ok(())
 }
 
+/// Whether the waiting time is over by a time that the replica set trusts.
+fn is_due(serving: &Serving, erasure: &TenantErasure) -> bool {
+    serving.trusted_now_ms().is_some_and(|now_ms| erasure.due_ms <= now_ms)
+}
+
 /// From here on the erasure can't be cancelled.
 fn begin(serving: &Serving, tenant: &mut TenantRecord) -> Result<(), ServiceError> {
     let databases =
         store::databases(serving, tenant).len() + serving.engine.tenants().unconverted(tenant).len();
     if let Some(erasure) =
-        tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && erasure.due_ms <= serving.now_ms())
+        tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && is_due(serving, erasure))
     {
         erasure.begun_ms = serving.now_ms();
         erasure.databases = databases as u32;

@@ -11,6 +11,7 @@
 //! - A step is noted in the record only after it was done, and a receipt states only what the record has.
 
 mod cleanup;
+mod confirm_time;
 mod describe;
 mod erasure;
 mod export;
@@ -28,6 +29,7 @@ use coffer_replica::{Boxed, ServiceError, Serving};
 use coffer_storage::{Feature, TenantRecords};
 use tokio::time::sleep;
 
+pub use crate::confirm_time::confirm_time;
 pub use crate::describe::{describe, details};
 pub use crate::erasure::{cancel_erasure, erase};
 pub use crate::export::{Export, Exports};

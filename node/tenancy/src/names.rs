@@ -124,7 +124,9 @@ pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Inf
                     tenant,
                     release_record(backups, serving, tenant, &Deadline::after(store::RAFT_LIMIT)).await,
                 );
-            } else if is_expired(tenant, serving.now_ms()) && !is_in_backups(serving, tenant) {
+            } else if serving.trusted_now_ms().is_some_and(|now_ms| is_expired(tenant, now_ms))
+                && !is_in_backups(serving, tenant)
+            {
                 note_failure(tenant, store::delete(serving, &tenant.name, *revision).await);
             }
         }

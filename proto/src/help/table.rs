@@ -185,4 +185,12 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "check the member's load, and the key services of its tenants";
     CopyStalled "CK0102" "copy-stalled" "the copy of the data to a member makes no progress"
         "run `coffer status`, and check that member's disk and its link to the leader";
+    DiskSlow "CK0103" "disk-slow" "a member's disk hangs or is far slower than the others"
+        "check the disk that the alert names; another member leads meanwhile";
+
+    // Clocks.
+    ClockDisagrees "CK0110" "clock-disagrees" "a member's clock disagrees with the replica set's time"
+        "set that member's clock right; the replica set ignores the clock meanwhile";
+    TimeUnconfirmed "CK0111" "time-unconfirmed" "the time is in doubt, so nothing expires and no erasure begins"
+        "set the members' clocks right, or run `coffer member confirm-time` if they are right";
 }}}

@@ -30,6 +30,7 @@ pub(crate) mod copy;
 #[cfg(test)]
 mod crash_tests;
 pub(crate) mod directory;
+mod disk_delay;
 mod durability;
 #[cfg(test)]
 mod fixture;

@@ -15,6 +15,7 @@ use super::{
     PeerMemory, WallClock,
     appender::LogFiles,
     directory::Phase,
+    disk_delay::DiskDelay,
     known_log::{KnownLog, end},
 };
 use crate::{error::StorageError, write_stages::WriteStages};
@@ -45,6 +46,7 @@ pub struct SharedLog {
     /// Held while segments are deleted, so that `remove_unused` also waits for deletions that another thread has begun.
     pub(super) removing: Mutex<()>,
     pub(super) stages: Arc<WriteStages>,
+    pub(super) disk_delay: Mutex<DiskDelay>,
 }
 
 impl SharedLog {

@@ -101,6 +101,7 @@ impl LogStore {
             unused: Mutex::default(),
             removing: Mutex::default(),
             stages: Arc::new(WriteStages::new()),
+            disk_delay: Mutex::default(),
         });
         let (queue, receiver) = mpsc::channel();
         let (remove, to_remove) = mpsc::channel();
@@ -215,6 +216,12 @@ impl LogStore {
     /// The clock that gives entries their timestamps while this member is the leader.
     pub fn wall_clock(&self) -> &WallClock {
         &self.inner.clock
+    }
+
+    /// How long the log waits for its disk at present: for the write that is running, or for each of the last two syncs. Never blocks on
+    /// the disk.
+    pub fn disk_delay(&self) -> std::time::Duration {
+        self.inner.disk_delay.lock().current(std::time::Instant::now())
     }
 
     /// The public keys of peers, as last written by [`Self::write_peer_keys`]. Empty if none were written.

@@ -122,7 +122,10 @@ impl SyncThread {
         if self.log.has_failed() {
             return Err(self.log.failed_error().to_string());
         }
-        self.write(sync).map_err(|error| self.log.fail(&error))
+        self.log.disk_delay.lock().begin(Instant::now());
+        let written = self.write(sync);
+        self.log.disk_delay.lock().end(Instant::now(), sync.is_some());
+        written.map_err(|error| self.log.fail(&error))
     }
 
     /// Writes all queued records, and the changes of the `PeerMemory` if they are due.

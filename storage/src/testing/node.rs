@@ -136,8 +136,8 @@ impl TestNode {
     /// The trims that all databases need at the time `now_ms`.
     pub fn due_trims(&self, now_ms: i64) -> Vec<TrimEvents> {
         let streams = self.engine.streams();
-        let due = streams.databases_to_trim(now_ms).unwrap().into_iter();
-        due.filter_map(|database| streams.due_trim(database, now_ms).unwrap()).collect()
+        let due = streams.databases_to_trim(Some(now_ms)).unwrap().into_iter();
+        due.filter_map(|database| streams.due_trim(database, Some(now_ms)).unwrap()).collect()
     }
 
     /// The id of the next entry.

@@ -117,6 +117,13 @@ impl Admin for Leader {
         not_here()
     }
 
+    async fn confirm_time(
+        &self,
+        _: Request<coffer_proto::v1::ConfirmTimeRequest>,
+    ) -> Answer<coffer_proto::v1::ConfirmTimeResponse> {
+        not_here()
+    }
+
     async fn transfer_leader(&self, _: Request<TransferLeaderRequest>) -> Answer<TransferLeaderResponse> {
         not_here()
     }

@@ -4,6 +4,7 @@ use coffer_archive::time_text;
 use coffer_keys::rotation::plan::is_same_key;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain};
 use coffer_proto::v1::{BackupInfo, ObjectLock};
+use coffer_replica::set_time::MAX_CORRECTION_MS;
 
 use crate::policy::{DAY_MS, HOUR_MS, MAX_CHAIN_BACKUPS, WEEK_MS};
 use crate::record::{next_id, open_chains, policy, short};
@@ -40,6 +41,7 @@ pub(crate) fn end_increments(chain: &mut ChainRecord) {
 /// Closes chains that must get no more log, and orders what is due.
 pub(crate) fn advance(record: &mut BackupRecord, Moment { now_ms, cmk }: Moment<'_>) {
     let (Some(store), policy) = (record.stores.last().map(|store| store.id), policy(record)) else { return };
+    bring_back_from_future(record, now_ms);
     let lock = store_lock(record);
     for chain in &mut record.chains {
         // Increments and log are only as safe as the head, the keys and the full backup that they need.
@@ -75,6 +77,24 @@ pub(crate) fn advance(record: &mut BackupRecord, Moment { now_ms, cmk }: Moment<
         && backups < MAX_CHAIN_BACKUPS
     {
         job.chain = id;
+    }
+}
+
+/// Repairs a schedule that was written by a clock far ahead, which would otherwise order no backup and no test until that time has come.
+/// The next backup is due at once, and starts a new chain, because the present chain can have entries that are dated in the future.
+fn bring_back_from_future(record: &mut BackupRecord, now_ms: i64) {
+    let is_future = |time_ms: i64| time_ms > now_ms.saturating_add(MAX_CORRECTION_MS);
+    if is_future(record.scheduled_ms) {
+        record.scheduled_ms = 0;
+        record.chains.iter_mut().for_each(end_increments);
+    }
+    for time_ms in
+        [&mut record.weekly_ms, &mut record.monthly_ms].into_iter().filter(|time_ms| is_future(**time_ms))
+    {
+        *time_ms = 0;
+    }
+    if is_future(record.next_test_ms.saturating_sub(WEEK_MS)) {
+        record.next_test_ms = now_ms + HOUR_MS;
     }
 }
 
@@ -275,5 +295,15 @@ mod tests {
         run(&mut record, NEW_YEAR_MS, KEY);
         record.policy = Some(BackupPolicy { paused: Some(true), ..BackupPolicy::default() });
         assert_eq!((run(&mut record, NEW_YEAR_MS + WEEK_MS, KEY), open_chains(&record).count()), (None, 0));
+    }
+
+    #[test]
+    fn a_schedule_from_a_clock_that_was_ahead_goes_on_with_a_new_chain() {
+        let mut record = set_up();
+        run(&mut record, NEW_YEAR_MS + 365 * DAY_MS, KEY);
+        record.next_test_ms = NEW_YEAR_MS + 366 * DAY_MS;
+        assert_eq!(run(&mut record, NEW_YEAR_MS, KEY).map(|(full, _)| full), Some(true));
+        assert_eq!(record.next_test_ms, NEW_YEAR_MS + HOUR_MS);
+        assert_eq!(run(&mut record, NEW_YEAR_MS + 1, KEY), None);
     }
 }

@@ -92,9 +92,13 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
             place.store.check().is_ok() && matches!(ManifestHead::read(&place, newest.id), Ok(None));
         findings.lost = is_lost.then_some(newest.id);
     }
-    if policy.expire && !policy.paused && unlisted.is_none() {
+    if let Some(now_ms) = backups.member.time().trusted_now_ms()
+        && policy.expire
+        && !policy.paused
+        && unlisted.is_none()
+    {
         let rules = Rules {
-            now_ms: backups.commands.member.now_ms(),
+            now_ms,
             window_ms: policy.window_ms,
             open: open_chains(record).map(|(chain, _)| chain.id).collect(),
             locked: record

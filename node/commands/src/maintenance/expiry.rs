@@ -35,19 +35,19 @@ pub(super) async fn delete_expired(serving: &Serving, interval: Duration) -> Inf
         if !matches!(serving.engine.system().unaccepted_restore(), Ok(None)) {
             return Vec::new();
         }
-        let due =
-            with_engine(serving, |engine| Ok(engine.catalogs().databases_with_expiries(engine.now_ms())));
+        let Some(now_ms) = serving.trusted_now_ms() else { return Vec::new() };
+        let due = with_engine(serving, move |engine| Ok(engine.catalogs().databases_with_expiries(now_ms)));
         due.await.unwrap_or_default()
     };
     serving.scheduler.run(WorkKind::Expiry, list, |database, left| take_turn(serving, database, left)).await
 }
 
 async fn take_turn(serving: &Serving, database: DatabaseId, mut left: Deletions) -> Turn<Deletions> {
+    let Some(now_ms) = serving.trusted_now_ms() else { return Turn::Failed };
     // Also in later turns: the tenant may have become idle again, and an index may have been dropped or changed meanwhile.
-    let due =
-        with_engine(serving, move |engine| engine.catalogs().due_expiries(database, engine.now_ms())).await;
+    let due = with_engine(serving, move |engine| engine.catalogs().due_expiries(database, now_ms)).await;
     let Some(indexes) = due else { return Turn::Failed };
-    let present: Deletions = indexes.iter().filter_map(|index| deletion(index, serving.now_ms())).collect();
+    let present: Deletions = indexes.iter().filter_map(|index| deletion(index, now_ms)).collect();
     left = if left.is_empty() { present } else { continued(left, &present) };
     let began = Instant::now();
     let mut has_failed = false;

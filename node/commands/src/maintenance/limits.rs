@@ -15,7 +15,8 @@ use super::{ENTRY_LIMIT, poll_interval, rest, with_engine};
 pub(super) async fn trim_events(serving: &Serving) -> Infallible {
     let list = || async {
         sleep(poll_interval(serving)).await;
-        with_engine(serving, |engine| engine.streams().databases_to_trim(engine.now_ms()))
+        let now_ms = serving.trusted_now_ms();
+        with_engine(serving, move |engine| engine.streams().databases_to_trim(now_ms))
             .await
             .unwrap_or_default()
     };
@@ -23,8 +24,8 @@ pub(super) async fn trim_events(serving: &Serving) -> Infallible {
 }
 
 async fn trim(serving: &Serving, database: DatabaseId) -> Turn<()> {
-    let Some(due) =
-        with_engine(serving, move |engine| engine.streams().due_trim(database, engine.now_ms())).await
+    let now_ms = serving.trusted_now_ms();
+    let Some(due) = with_engine(serving, move |engine| engine.streams().due_trim(database, now_ms)).await
     else {
         return Turn::Failed;
     };

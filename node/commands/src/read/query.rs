@@ -45,7 +45,8 @@ pub fn read_error(what: &'static str, error: StorageError) -> ServiceError {
 pub fn variables(services: &Services, definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
     let time =
         services.serving().map(|serving| serving.engine.databases().cluster_time()).unwrap_or_default();
-    let variables = time.define(Variables::new(DateTime::now(), rand::random()));
+    let variables =
+        time.define(Variables::new(DateTime::from_millis(services.member.now_ms()), rand::random()));
     match definitions.is_empty() {
         true => Ok(Arc::new(variables)),
         false => Ok(Arc::new(variables.define(&decode_document(definitions)?)?)),

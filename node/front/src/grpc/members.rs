@@ -169,6 +169,15 @@ impl Members for MembersService {
         Ok(Response::new(answer_forwarded(&self.context, &peer, request.into_inner()).await))
     }
 
+    async fn report_vitals(
+        &self,
+        request: Request<pb::VitalsRequest>,
+    ) -> Result<Response<pb::Vitals>, Status> {
+        admit(&self.member, &request)?;
+        let serving = self.member.serving().map_err(not_serving)?;
+        Ok(Response::new(super::vitals::own_vitals(&self.rotator.keys, &serving)))
+    }
+
     async fn tell_stopping(
         &self,
         request: Request<pb::StoppingRequest>,

@@ -23,6 +23,7 @@ mod stream;
 mod tenant_lifecycle;
 mod tenants;
 mod transactions;
+pub(crate) mod vitals;
 mod watch_commands;
 mod weight;
 mod writes;

@@ -114,6 +114,12 @@ kinds! {
     WorkOverdue "work_overdue" false WorkOverdue;
     /// On a leader: the copy of the data to a member makes no progress; subject: that member.
     CopyStalled "copy_stalled" false CopyStalled;
+    /// On a leader: a voter's disk hangs or is far slower than the others; subject: that member.
+    DiskSlow "disk_slow" false DiskSlow;
+    /// This member's wall clock disagrees with the replica set's time.
+    ClockDisagrees "clock_disagrees" false ClockDisagrees;
+    /// On a leader: the time is in doubt, so work that deletes or erases waits.
+    TimeUnconfirmed "time_unconfirmed" false TimeUnconfirmed;
 }
 
 #[cfg(test)]

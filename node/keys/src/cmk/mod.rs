@@ -36,6 +36,7 @@ pub use region_choice::RegionChoice;
 pub use report::alerts as show_alerts;
 pub use section::{EncryptionSection, Provider};
 pub use show::{sealed as show_sealed, warn_of_local};
+pub use small_file::SmallFile;
 
 /// Probes of the customer's key; label `verdict`.
 pub const KMS_PROBES: &str = "coffer_kms_probes_total";

@@ -12,25 +12,27 @@ const MAX_BYTES: u64 = 64 * 1024;
 
 /// A JSON file that is replaced as a whole, so that a crash leaves the old or the new one.
 #[derive(Clone, Debug)]
-pub(super) struct SmallFile(PathBuf);
+pub struct SmallFile(PathBuf);
 
 impl SmallFile {
-    pub(super) fn new(path: PathBuf) -> Self {
+    /// The file at `path`, which need not exist.
+    pub fn new(path: PathBuf) -> Self {
         Self(path)
     }
 
-    pub(super) fn path(&self) -> &Path {
+    /// Where the file is.
+    pub fn path(&self) -> &Path {
         &self.0
     }
 
     /// The content; `None` if the file doesn't exist.
-    pub(super) fn read<T: DeserializeOwned>(&self) -> io::Result<Option<T>> {
+    pub fn read<T: DeserializeOwned>(&self) -> io::Result<Option<T>> {
         let Some(bytes) = machine_disk().read(&self.0, MAX_BYTES)? else { return Ok(None) };
         serde_json::from_slice(&bytes).map(Some).map_err(io::Error::from)
     }
 
     /// Puts `content` in its place, on stable storage.
-    pub(super) fn replace<T: Serialize>(&self, content: &T) -> io::Result<()> {
+    pub fn replace<T: Serialize>(&self, content: &T) -> io::Result<()> {
         let new = self.0.with_extension("new");
         let mut bytes = serde_json::to_vec_pretty(content).map_err(io::Error::from)?;
         bytes.push(b'\n');
@@ -41,7 +43,7 @@ impl SmallFile {
     }
 
     /// Removes the file if it exists.
-    pub(super) fn remove(&self) -> io::Result<()> {
+    pub fn remove(&self) -> io::Result<()> {
         match machine_disk().remove(&self.0) {
             Ok(()) => self.sync_dir(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -50,7 +52,7 @@ impl SmallFile {
     }
 
     /// Whether its directory exists.
-    pub(super) fn has_place(&self) -> bool {
+    pub fn has_place(&self) -> bool {
         self.0.parent().is_some_and(Path::is_dir)
     }
 

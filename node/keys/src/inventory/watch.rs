@@ -55,7 +55,7 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
                     let access = keys.access.clone();
                     let arn = replica.arn.clone();
                     let is_former = key.is_former();
-                    let clock = keys.member.clock().clone();
+                    let clock = keys.member.clock();
                     asking
                         .push(async move { (clock.now_ms(), describe(&access, &arn).await, arn, is_former) });
                 }

@@ -50,7 +50,9 @@ async fn maintain_records(keys: &Keys, serving: &Serving) {
             advance_conversion(keys, serving, tenant, *revision).await
         } else if lacks_conversion_secret(serving, tenant) {
             prepare_conversion(serving, tenant).await
-        } else if is_left_by_earlier_release(tenant) && tenant.kept_until_ms <= serving.now_ms() {
+        } else if is_left_by_earlier_release(tenant)
+            && serving.trusted_now_ms().is_some_and(|now_ms| tenant.kept_until_ms <= now_ms)
+        {
             store::delete(serving, &tenant.name, *revision).await
         } else {
             continue;

@@ -29,7 +29,8 @@ async fn no_receipt_claims_too_much_when_the_leader_is_killed_before_it_has_reco
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_erasure_waits_until_the_members_clocks_reach_its_time() {
-    const WAIT_SECONDS: u64 = 3600;
+    // The members follow a correction of this size without a confirmation.
+    const WAIT_SECONDS: u64 = 240;
     let (set, client) = start_with_backups().await;
     set_rule(&client).await;
     for (name, wait_seconds) in [("patient", WAIT_SECONDS), ("urgent", 0)] {

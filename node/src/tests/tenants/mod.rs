@@ -21,7 +21,7 @@ use super::{POLL_INTERVAL, ReplicaSet, TIMEOUT, limits};
 ///
 /// A busy machine can cause additional elections with these times. So the tests here call only through the driver, and retry what the driver
 /// doesn't retry.
-async fn start_with_backups() -> (ReplicaSet, Client) {
+pub(super) async fn start_with_backups() -> (ReplicaSet, Client) {
     let mut set = ReplicaSet::new(limits(), 1 << 30, false);
     set.config.raft.election_timeout = Span::millis(1200);
     set.config.health.interval = Span::millis(500);
@@ -42,7 +42,7 @@ async fn start_with_backups() -> (ReplicaSet, Client) {
 }
 
 /// Retries `attempt` until it succeeds.
-async fn eventually<T, E: Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
+pub(super) async fn eventually<T, E: Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
     let deadline = Instant::now() + 2 * TIMEOUT;
     loop {
         match attempt().await {
@@ -54,11 +54,11 @@ async fn eventually<T, E: Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
 }
 
 /// Lets the first write to a database `NAME_...` create the tenant NAME.
-async fn set_rule(client: &Client) {
+pub(super) async fn set_rule(client: &Client) {
     eventually(async || client.tenants().set_rule("{tenant}_*").await).await;
 }
 
-async fn insert(client: &Client, database: &str, documents: Vec<Document>) {
+pub(super) async fn insert(client: &Client, database: &str, documents: Vec<Document>) {
     client
         .database(database)
         .collection("c")
@@ -67,12 +67,12 @@ async fn insert(client: &Client, database: &str, documents: Vec<Document>) {
         .unwrap();
 }
 
-async fn count(client: &Client, database: &str) -> coffer_client::Result<i32> {
+pub(super) async fn count(client: &Client, database: &str) -> coffer_client::Result<i32> {
     Ok(client.database(database).run_command(&doc! { "count": "c" }).await?.get_i32("n").unwrap())
 }
 
 /// Ships the log, and returns the index up to which the backups can restore.
-async fn ship_log(client: &Client) -> u64 {
+pub(super) async fn ship_log(client: &Client) -> u64 {
     eventually(async || client.backups().ship_log().await).await.shipped_index
 }
 
@@ -81,7 +81,7 @@ async fn holds(client: &Client, name: &str, condition: impl Fn(&TenantDetails) -
     client.tenants().describe(name).await.is_ok_and(|found| condition(&found.tenants[0]))
 }
 
-async fn until_details(
+pub(super) async fn until_details(
     client: &Client,
     name: &str,
     condition: impl Fn(&TenantDetails) -> bool,

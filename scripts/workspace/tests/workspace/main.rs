@@ -1,5 +1,6 @@
 //! Rules for the workspace as a whole. These tests read manifests and sources, so they depend on no other crate.
 
+mod clocks;
 mod features;
 mod floors;
 mod manifests;

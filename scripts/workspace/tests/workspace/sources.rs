@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::{in_root, manifest, members};
 
 /// The Rust files below `folder` with their text, without those of crates within it.
-fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
+pub(crate) fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() && !path.join("Cargo.toml").exists() {

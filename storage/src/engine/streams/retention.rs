@@ -35,17 +35,19 @@ fn is_misdated(wall_ms: i64, now_ms: i64) -> bool {
     wall_ms.saturating_sub(now_ms) > MAX_AHEAD_MS
 }
 
-/// A misdated event is as old as it is ahead, or it would keep all later ones from being trimmed.
-fn age_ms(wall_ms: i64, now_ms: i64) -> i64 {
+/// A misdated event is as old as it is ahead, or it would keep all later ones from being trimmed. Without a time, no event has aged.
+fn age_ms(wall_ms: i64, now_ms: Option<i64>) -> i64 {
+    let Some(now_ms) = now_ms else { return 0 };
     if is_misdated(wall_ms, now_ms) { wall_ms.saturating_sub(now_ms) } else { now_ms.saturating_sub(wall_ms) }
 }
 
 impl Streams {
-    /// The databases whose events exceed the retention at the time `now_ms`, open or not. Blocks.
+    /// The databases whose events exceed the retention at the time `now_ms`, open or not. If the time is `None`, only the size of the
+    /// events counts. Blocks.
     ///
     /// # Errors
     /// As [`SystemRecords::retention`](crate::SystemRecords::retention).
-    pub fn databases_to_trim(&self, now_ms: i64) -> Result<Vec<DatabaseId>, StorageError> {
+    pub fn databases_to_trim(&self, now_ms: Option<i64>) -> Result<Vec<DatabaseId>, StorageError> {
         let retention = self.system.retention()?;
         let count = self.databases.count();
         let is_exceeded = |oldest_ms, bytes| retention.is_exceeded(age_ms(oldest_ms, now_ms), bytes, count);
@@ -60,12 +62,16 @@ impl Streams {
         ))
     }
 
-    /// The proposal that brings a database within the retention at the time `now_ms`, if it needs one. Opens the database, and
-    /// wakes its tenant. Blocks.
+    /// The proposal that brings a database within the retention at the time `now_ms`, if it needs one. If the time is `None`, only
+    /// the size of the events counts. Opens the database, and wakes its tenant. Blocks.
     ///
     /// # Errors
     /// The database is locked or was dropped; the disk fails.
-    pub fn due_trim(&self, database: DatabaseId, now_ms: i64) -> Result<Option<TrimEvents>, StorageError> {
+    pub fn due_trim(
+        &self,
+        database: DatabaseId,
+        now_ms: Option<i64>,
+    ) -> Result<Option<TrimEvents>, StorageError> {
         let retention = self.system.retention()?;
         self.databases.wake(database);
         let state = self.databases.state(database)?;
@@ -77,7 +83,8 @@ impl Streams {
                 || log.end_offset() - record.offset > retention.bytes - retention.bytes / 8
         })?;
         Ok(last.map(|(log_index, record)| {
-            let wall_ms = if is_misdated(record.wall_ms, now_ms) { now_ms } else { record.wall_ms };
+            let wall_ms =
+                now_ms.filter(|now_ms| is_misdated(record.wall_ms, *now_ms)).unwrap_or(record.wall_ms);
             let through = Some(LostEvents { format: wire::FORMAT, log_index, wall_ms });
             TrimEvents { database_id: database.0, through }
         }))

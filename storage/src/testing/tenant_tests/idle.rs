@@ -66,11 +66,11 @@ fn a_write_a_stream_and_old_events_each_ask_for_the_key() {
     rest(&leader, database);
     let streams = leader.engine.streams();
     let id = DatabaseId(database);
-    assert_eq!(streams.databases_to_trim(0).unwrap(), []);
-    assert_eq!(streams.databases_to_trim(i64::MAX).unwrap(), [id]);
+    assert_eq!(streams.databases_to_trim(Some(0)).unwrap(), []);
+    assert_eq!(streams.databases_to_trim(Some(i64::MAX)).unwrap(), [id]);
     assert_eq!(tenants.wanted().take(), BTreeSet::new(), "listing fetches no key");
     std::thread::scope(|scope| {
-        let trim = scope.spawn(|| streams.due_trim(id, i64::MAX));
+        let trim = scope.spawn(|| streams.due_trim(id, Some(i64::MAX)));
         while tenants.wanted().take().is_empty() {
             run(tenants.wanted().added());
         }
@@ -79,7 +79,7 @@ fn a_write_a_stream_and_old_events_each_ask_for_the_key() {
     });
     revoke(&leader);
     assert_eq!(hashes(&leader, database), Err(ErrorCode::TenantKeyRevoked.number()));
-    assert_eq!(streams.databases_to_trim(i64::MAX).unwrap(), []);
+    assert_eq!(streams.databases_to_trim(Some(i64::MAX)).unwrap(), []);
 }
 
 #[test]

@@ -428,6 +428,12 @@ pub enum Member {
         /// The new leader's id [default: the most up-to-date voter].
         id: Option<u64>,
     },
+    /// Confirm that the members' clocks are right after they have jumped. They must agree with this machine's clock.
+    ConfirmTime {
+        /// Skip the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// `coffer hash`.

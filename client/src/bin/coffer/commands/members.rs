@@ -28,6 +28,18 @@ pub async fn run(cx: &mut Context, args: Member) -> Result<(), Failure> {
             let members = admin.remove_member(id).await?;
             show(cx, &format!("removed member {id}; stop its cofferd"), &members)
         }
+        Member::ConfirmTime { yes } => {
+            let now = bson::DateTime::now().try_to_rfc3339_string().unwrap_or_default();
+            confirm(&format!("confirm that it is {now}, and delete whatever has expired by then"), yes)?;
+            let answer = admin.confirm_time(bson::DateTime::now().timestamp_millis()).await?;
+            let text = match answer.was_in_doubt {
+                true => "confirmed the time: expiry and erasures go on",
+                false => "the replica set already trusts its clocks",
+            };
+            cx.output
+                .print(text, &json!({ "time_ms": answer.time_ms, "was_in_doubt": answer.was_in_doubt }))?;
+            Ok(())
+        }
         Member::TransferLeader { id } => {
             let leader = admin.transfer_leader(id).await?;
             cx.output.print(format!("member {leader} is the leader"), &json!({ "leader_id": leader }))?;

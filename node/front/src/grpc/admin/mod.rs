@@ -164,6 +164,23 @@ impl Admin for AdminService {
         .await
     }
 
+    async fn confirm_time(
+        &self,
+        request: Request<v1::ConfirmTimeRequest>,
+    ) -> Result<Response<v1::ConfirmTimeResponse>, Status> {
+        observed("ConfirmTime", async {
+            let deadline = self.deadline(&request)?;
+            let keys = self.rotator.keys.clone();
+            let operator_ms = request.get_ref().time_ms;
+            let confirm = |serving: Arc<Serving>| async move {
+                coffer_tenancy::confirm_time(&keys, &serving, operator_ms, &deadline).await
+            };
+            let (time_ms, was_in_doubt) = self.change(&deadline, confirm).await?;
+            Ok(coffer_proto::message!(v1::ConfirmTimeResponse { time_ms, was_in_doubt }))
+        })
+        .await
+    }
+
     async fn add_member(
         &self,
         request: Request<v1::AddMemberRequest>,

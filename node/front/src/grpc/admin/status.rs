@@ -135,8 +135,10 @@ fn region(known: RegionStatus) -> v1::RegionStatus {
 
 fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
     let raft = serving.view();
-    let leader = raft.leader();
-    status.role = raft.role().into();
+    let leader = serving.confirmed_leader();
+    // Raft calls a leader that has lost its majority a leader until it hears of another. In effect it waits to be elected.
+    let has_lost_majority = raft.is_leader() && leader.id.is_none();
+    status.role = if has_lost_majority { v1::RaftRole::Candidate } else { raft.role() }.into();
     status.term = raft.term();
     status.leader_id = leader.id.unwrap_or_default();
     status.leader_address = leader.address.unwrap_or_default();

@@ -6,6 +6,7 @@ mod member_rows;
 mod notes;
 
 use std::fmt::Write;
+use std::time::{Duration, Instant};
 
 use coffer_client::MemberReport;
 use coffer_client::status::{MemberState, RaftRole, StatusResponse};
@@ -16,17 +17,39 @@ use super::{Context, no_service};
 use crate::failure::Failure;
 use crate::table::counted;
 
-/// Exits with status 3 if no member is serving.
+/// How long the command waits for an election to end before it reports that there is no leader.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
+
+/// The pause between two rounds of questions during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Exits with status 3 if no member is serving, or if the replica set has no leader that a majority confirms.
 pub async fn run(cx: &mut Context) -> Result<(), Failure> {
+    let began = Instant::now();
     let mut reports = cx.client.admin().status_all().await;
+    while lacks_leader(&reports) && began.elapsed() < ELECTION_WAIT {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        reports = cx.client.admin().status_all().await;
+    }
     reports.sort_by_key(|report| report.status.as_ref().map_or(u64::MAX, |status| status.member_id));
     let committed = answers(&reports).map(|status| status.committed_index.max(status.applied_index)).max();
     let json: Vec<Value> = reports.iter().map(|report| to_json(report, committed)).collect();
     cx.output.print(render(&reports, committed), &json!({ "members": json }))?;
+    if lacks_leader(&reports) {
+        return Err(Failure::Unreachable(
+            "there is no leader that a majority confirms, so writes fail (CK0063)".to_owned(),
+        ));
+    }
     if answers(&reports).any(|status| status.state() == MemberState::Serving) {
         return Ok(());
     }
     Err(Failure::Unreachable(format!("no member is serving\n  {}", no_service::why(&reports))))
+}
+
+/// Whether members of a replica set serve, but none of them names a leader. A member that waits to be added belongs to no replica set yet.
+fn lacks_leader(reports: &[MemberReport]) -> bool {
+    let serving = || answers(reports).filter(|status| status.state() == MemberState::Serving);
+    serving().any(|status| !status.members.is_empty()) && serving().all(|status| status.leader_id == 0)
 }
 
 /// The statuses of the members that answered.

@@ -1,0 +1,116 @@
+//! Compares this member with its peers once a second: their clocks, their disks, their priorities, and who leads.
+//!
+//! From each round of answers, the member updates the replica set's time (`time`), learns whether a majority confirms a leader, and as the
+//! leader decides whether to step aside (`successor`).
+//!
+//! Invariant: a round never waits for this member's disk, because noticing a hung disk is one of its purposes.
+
+mod clock_file;
+mod round;
+mod successor;
+mod time;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use coffer_keys::Keys;
+use coffer_keys::alerts::AlertKind;
+use coffer_replica::{Ineligible, Serving, hand_over};
+use tokio::time::sleep;
+
+pub(crate) use self::clock_file::ClockFile;
+use self::round::{Poller, Round};
+use self::successor::{Candidate, Succession};
+use self::time::TimeWatch;
+
+/// The pause between two rounds.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause between two rounds while the member lacks a leader or the time, so that the member notices their return quickly.
+const QUICK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long a transfer of leadership may take. Rounds pause meanwhile, so this must be shorter than a confirmation of the leader lasts.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs until it is dropped. Give this future a task of its own: other background work can block its task on a hung disk.
+pub(crate) async fn watch(keys: Arc<Keys>, serving: Arc<Serving>, clock_file: ClockFile) -> Infallible {
+    let mut poller = Poller::default();
+    let mut time = TimeWatch::new(clock_file);
+    let mut succession = Succession::default();
+    loop {
+        let round = poller.poll(&keys, &serving).await;
+        time.take(&keys, &serving, &round);
+        note_leader(&serving, &round);
+        succession.observe(
+            candidates(&keys, &serving, &round),
+            round.voters.len(),
+            std::time::Instant::now(),
+        );
+        if serving.is_leader() {
+            alert_slow_disks(&keys, &round, &succession);
+            step_aside(&serving, &mut succession).await;
+        }
+        let is_missing_something = serving.lacks_leader() || keys.member.time().belief().time_ms.is_none();
+        sleep(if is_missing_something { QUICK_INTERVAL } else { INTERVAL }).await;
+    }
+}
+
+/// Records when a majority last confirmed the leader that this member follows.
+fn note_leader(serving: &Serving, round: &Round) {
+    let Some(leader) = serving.with_view(|view| view.leader().id) else { return };
+    if let Some(silence_ms) = round.vitals.get(&leader).and_then(|vitals| vitals.majority_silence_ms) {
+        serving.note_confirmed_leader(Duration::from_millis(silence_ms));
+    } else if round.older_peers.contains(&leader) {
+        // A leader of release 0.3.0 can't say, so its answer must do.
+        serving.note_confirmed_leader(Duration::ZERO);
+    }
+}
+
+/// The voters that have answered, by id, including this member.
+fn candidates(keys: &Keys, serving: &Serving, round: &Round) -> BTreeMap<u64, Candidate> {
+    let majority_ms = keys.member.time().majority_ms();
+    let voters = round.vitals.iter().filter(|(id, _)| round.voters.contains(id));
+    voters
+        .map(|(id, vitals)| {
+            let candidate = Candidate {
+                priority: vitals.priority,
+                disk_delay: Duration::from_millis(vitals.disk_delay_ms),
+                has_wrong_clock: time::clock_error_ms(vitals, majority_ms).is_some(),
+                may_lead: vitals.may_lead && !serving.log.peer_memory().is_short_of_space(*id),
+            };
+            (*id, candidate)
+        })
+        .collect()
+}
+
+/// The leader raises these alerts, because a member with a hung disk may be unable to report its own.
+fn alert_slow_disks(keys: &Keys, round: &Round, succession: &Succession) {
+    let mut subjects = Vec::new();
+    for (id, vitals) in round.vitals.iter().filter(|(id, _)| succession.has_slow_disk(**id)) {
+        let text = format!(
+            "the disk of member {id}, with {}, hangs or is far slower than the others",
+            vitals.data_dir
+        );
+        keys.alerts.raise_of_set(AlertKind::DiskSlow, &id.to_string(), text);
+        subjects.push(id.to_string());
+    }
+    keys.alerts.retain_of_set(AlertKind::DiskSlow, &Vec::from_iter(subjects.iter().map(String::as_str)));
+}
+
+/// Transfers leadership if another voter should lead.
+async fn step_aside(serving: &Serving, succession: &mut Succession) {
+    let choice = serving.with_view(|view| {
+        let is_ready = |id| view.answers(id) && view.has_caught_up(id);
+        succession.choose(view.id(), is_ready, std::time::Instant::now())
+    });
+    let Some((successor, reason)) = choice else { return };
+    match hand_over(&serving.raft, Some(successor), &Ineligible::stopping(&serving.log), HANDOVER_TIMEOUT)
+        .await
+    {
+        Ok(leader) => tracing::info!(leader, "transferred leadership, because {reason}"),
+        // A member whose disk hangs can't store its vote for the successor, so it also ends up here after a transfer that has worked.
+        Err(error) => tracing::warn!(%error, successor, "tried to transfer leadership, because {reason}"),
+    }
+}
