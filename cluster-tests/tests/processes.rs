@@ -4,6 +4,7 @@ mod access;
 mod aws;
 mod aws_credentials;
 mod backups;
+mod bad_days;
 mod change_streams;
 mod chaos_faults_clients;
 mod chaos_faults_denial;

@@ -12,9 +12,9 @@ use coffer_storage::transaction::Transaction;
 use crate::Boxed;
 use crate::error::{LeaderHint, ServiceError};
 use crate::feature::{record_first_feature, require};
-use crate::member::Serving;
 use crate::propose::RetryToken;
 use crate::sequencers::{Sequenced, Work};
+use crate::serving::Serving;
 use crate::submission::{applied, sequenced};
 use crate::time::Deadline;
 

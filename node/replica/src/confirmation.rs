@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::LeaderHint;
 use crate::leadership::majority_silence;
-use crate::member::Serving;
+use crate::serving::Serving;
 use crate::time::Deadline;
 
 /// A leader counts as confirmed for at least this long, so that an ordinary election raises no alarm.

@@ -9,8 +9,8 @@ use coffer_storage::{Feature, Features, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
-use crate::member::Serving;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::serving::Serving;
 use crate::system_records::{self, Expect};
 use crate::time::Deadline;
 

@@ -25,7 +25,8 @@ use tokio::time::timeout_at;
 
 use crate::confirmation::{GaveUp, while_confirmed};
 use crate::error::{LeaderHint, ServiceError};
-use crate::member::{Member, Serving};
+use crate::member::Member;
+use crate::serving::Serving;
 use crate::time::Deadline;
 
 /// Completes the message "timed out before" when the leadership was not confirmed in time.

@@ -30,6 +30,7 @@ mod joint_membership;
 mod leadership;
 mod leadership_watch;
 mod legacy;
+mod limits;
 mod log_clock;
 mod member;
 pub mod membership;
@@ -44,6 +45,7 @@ mod refusal;
 mod requests;
 pub mod scheduler;
 mod sequencers;
+mod serving;
 pub mod set_time;
 mod set_up;
 mod span;
@@ -65,8 +67,9 @@ pub use gate::{Gate, GivenUp, Permit, QUEUE_REFUSED, blocking, overloaded, queue
 pub use joint_membership::complete_joint_membership;
 pub use leadership::{linearize, refuse_unless_leader, wait_applied};
 pub use leadership_watch::{LeadershipWatch, each_term};
+pub use limits::Limits;
 pub use log_clock::{LogClock, term_that_has_begun};
-pub use member::{DEFAULT_PRIORITY, Limits, Member, MemberIdentity, PeerRecord, Serving, has_cluster};
+pub use member::{Member, MemberIdentity, PeerRecord, has_cluster};
 pub use pause_points::{PausePoint, PausePoints};
 pub use peer_calls::{
     MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce,
@@ -77,6 +80,7 @@ pub use readiness::{NotInQuorum, check_quorum};
 pub use refusal::{Refusal, RefusalKind};
 pub use requests::{Requests, Weight};
 pub use sequencers::WRITE_PAUSES;
+pub use serving::{DEFAULT_PRIORITY, Serving};
 pub use set_up::{RaftTimes, raft_options, set_up_raft, start_set};
 pub use span::{Span, SpanError};
 pub use time::Deadline;

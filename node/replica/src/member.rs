@@ -10,12 +10,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use coffer_keyring::{ClusterId, Keyring, MemberId};
+use coffer_keyring::{ClusterId, MemberId};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1 as pb;
-use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
-use coffer_storage::raft::{Raft, wire};
-use coffer_storage::{Clock, Engine, FEATURE, LogStore};
+use coffer_storage::raft::wire;
+use coffer_storage::{Clock, FEATURE, LogStore};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -24,18 +23,12 @@ use tonic::transport::Channel;
 use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
-use crate::log_clock::LogClock;
-use crate::pause_points::{MemberPausePoints, PausePoint, PausePoints};
-use crate::proposal_queue::ProposalQueue;
-use crate::read_index::ReadIndex;
+use crate::limits::Limits;
+use crate::pause_points::{MemberPausePoints, PausePoints};
 use crate::requests::Requests;
-use crate::scheduler::Scheduler;
-use crate::sequencers::Sequencers;
+use crate::serving::Serving;
 use crate::set_time::SetTime;
 use crate::trust::{PeerTrust, Showing};
-
-/// The `raft.priority` of a member whose configuration names none.
-pub const DEFAULT_PRIORITY: u32 = 1;
 
 /// The process-wide state of one member, shared by the startup code, the network services and the health monitors. It
 /// exists in every state, also while the member is sealed. What needs keys and a running Raft is in [`Serving`].
@@ -118,6 +111,11 @@ impl Member {
     /// This member's view of the replica set's time.
     pub fn time(&self) -> &SetTime {
         &self.time
+    }
+
+    /// The places at which a test can stop this member.
+    pub(crate) fn pause_points(&self) -> MemberPausePoints {
+        self.pause_points.of_member(self.identity.member_id.0)
     }
 
     /// A clock that shows the replica set's time, for code that doesn't know the member.
@@ -420,166 +418,6 @@ pub struct MemberIdentity {
     pub member_id: MemberId,
     /// The `host:port` at which clients and peers reach the member.
     pub address: String,
-}
-
-/// Limits on the work that a member accepts at once. Requests beyond them are refused (in gRPC with
-/// `RESOURCE_EXHAUSTED`), so that no queue grows without bound.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// Bytes of memory for all requests together.
-    pub request_memory: usize,
-    /// The maximum number of writes in progress, from their admission until they are answered.
-    pub max_concurrent_writes: usize,
-    /// The maximum number of writes that wait for admission. Further writes are refused.
-    pub max_queued_writes: usize,
-    /// The maximum number of reads that run at once.
-    pub max_concurrent_reads: usize,
-    /// The maximum number of reads that wait for admission. Further reads are refused.
-    pub max_queued_reads: usize,
-    /// The maximum number of open cursors, of `Find` calls and of commands. Beyond it, the least recently used cursor
-    /// is closed.
-    pub max_open_cursors: usize,
-    /// The maximum number of cursors that one session or connection can leave open for `getMore`.
-    pub max_client_cursors: usize,
-    /// How long an idle cursor waits for its next `getMore` before it is closed.
-    pub cursor_timeout: Duration,
-    /// The timeout of a call whose client sets none.
-    pub default_deadline: Duration,
-    /// The longest timeout of a call. A client's longer timeout is shortened to this value.
-    pub max_deadline: Duration,
-    /// How long a transaction can stay open.
-    pub transaction_lifetime: Duration,
-    /// The maximum number of open transactions. Further transactions are refused.
-    pub max_open_transactions: usize,
-}
-
-impl Limits {
-    /// Bytes of memory for the changes of all open transactions: a quarter of `request_memory`, but enough for two
-    /// transactions of the maximum size, and at most 256 MiB.
-    pub fn transaction_bytes(&self) -> usize {
-        (self.request_memory / 4).clamp(2 * coffer_storage::transaction::MAX_BYTES, 256 << 20)
-    }
-
-    /// Bytes of memory for the large messages that are being received or processed: a fifth of `request_memory`, but
-    /// between one and five messages of the maximum size.
-    pub fn message_bytes(&self) -> usize {
-        (self.request_memory / 5).clamp(MAX_CLIENT_MESSAGE_BYTES, 5 * MAX_CLIENT_MESSAGE_BYTES)
-    }
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            request_memory: 4 << 30,
-            max_concurrent_writes: 256,
-            max_queued_writes: 1024,
-            max_concurrent_reads: 64,
-            max_queued_reads: 1024,
-            max_open_cursors: 10_000,
-            max_client_cursors: 2000,
-            cursor_timeout: Duration::from_secs(600),
-            default_deadline: Duration::from_secs(30),
-            max_deadline: Duration::from_secs(600),
-            transaction_lifetime: Duration::from_secs(60),
-            max_open_transactions: 10_000,
-        }
-    }
-}
-
-/// The services of a running member: available from the start of Raft until the member stops. A reference keeps the
-/// databases open, so hold it only during one call.
-pub struct Serving {
-    /// The running Raft.
-    pub raft: Raft,
-    /// The storage engine, which holds the databases.
-    pub engine: Arc<Engine>,
-    /// The Raft log.
-    pub log: LogStore,
-    /// The member's encryption keys. The keyring is empty if encryption is off.
-    pub keyring: Keyring,
-    /// The source of log time, by which the retry records of idle sessions expire.
-    pub log_clock: LogClock,
-    /// When Raft was started.
-    pub since: Instant,
-    /// Runs the background work for databases and tenants.
-    pub scheduler: Scheduler,
-    /// How long a majority's confirmation of this leader stays valid for client reads. Zero disables the lease.
-    pub(crate) read_lease: Duration,
-    pub(crate) read_index: ReadIndex,
-    pub(crate) proposals: ProposalQueue,
-    pub(crate) sequencers: Arc<Sequencers>,
-    /// This member's `raft.priority`.
-    pub priority: u32,
-    /// When a majority last confirmed a leader, as far as this member knows. Until the member has heard of any, the start of Raft.
-    pub(crate) leader_confirmed_at: Mutex<tokio::time::Instant>,
-    time: SetTime,
-    pause_points: MemberPausePoints,
-}
-
-impl Serving {
-    /// Bundles the services for a Raft that has just been started, and spawns the tasks that queue proposals and
-    /// confirm reads. The read lease is off until [`Serving::with_read_lease`] sets it.
-    pub fn new(
-        member: Arc<Member>,
-        raft: Raft,
-        engine: Arc<Engine>,
-        log: LogStore,
-        keyring: Keyring,
-    ) -> Self {
-        let clock = member.clock();
-        let time = member.time.clone();
-        let log_clock = LogClock::with_wall(move || clock.now_ms());
-        let pause_points = member.pause_points.of_member(member.identity.member_id.0);
-        let proposals = ProposalQueue::start(raft.clone());
-        let sequencers = Sequencers::new(raft.clone(), engine.clone(), proposals.clone());
-        let read_index = ReadIndex::start(member, raft.clone(), log.clone());
-        Self {
-            raft,
-            engine,
-            log,
-            keyring,
-            log_clock,
-            since: Instant::now(),
-            scheduler: Scheduler::default(),
-            read_lease: Duration::ZERO,
-            read_index,
-            proposals,
-            sequencers,
-            priority: DEFAULT_PRIORITY,
-            leader_confirmed_at: Mutex::new(tokio::time::Instant::now()),
-            time,
-            pause_points,
-        }
-    }
-
-    /// The replica set's time, in milliseconds since 1970, for dates and schedules.
-    pub fn now_ms(&self) -> i64 {
-        self.time.now_ms()
-    }
-
-    /// The replica set's time for work that deletes or erases because time has passed. `None` while the time is in doubt, and such work
-    /// must wait.
-    pub fn trusted_now_ms(&self) -> Option<i64> {
-        self.time.trusted_now_ms()
-    }
-
-    /// Sets this member's `raft.priority`.
-    #[must_use]
-    pub fn with_priority(self, priority: u32) -> Self {
-        Self { priority, ..self }
-    }
-
-    /// Waits here if a test has asked the member to stop at `point`. In shipped programs, this function is empty.
-    pub async fn reach(&self, point: PausePoint) {
-        self.pause_points.reach(point).await;
-    }
-
-    /// Sets the read lease: for this long after a majority has confirmed this leader, the linearizable reads of clients
-    /// need no new confirmation.
-    #[must_use]
-    pub fn with_read_lease(self, read_lease: Duration) -> Self {
-        Self { read_lease, ..self }
-    }
 }
 
 /// What this member has recorded about a peer. A starting peer compares it with its own state to detect a rollback.

@@ -21,8 +21,9 @@ use tonic::Code;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
 use crate::leadership::linearize;
-use crate::member::{Member, PeerRecord, Serving};
+use crate::member::{Member, PeerRecord};
 use crate::refusal::Refusal;
+use crate::serving::Serving;
 use crate::submission::write_error;
 use crate::time::Deadline;
 use crate::transfer::{Ineligible, answered_within, answers, hand_over, has_caught_up, wait};

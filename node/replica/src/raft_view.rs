@@ -13,7 +13,7 @@ use openraft::{Instant as _, RaftMetrics, ServerState};
 
 use crate::error::LeaderHint;
 use crate::leadership::{leads, majority_silence};
-use crate::member::Serving;
+use crate::serving::Serving;
 use crate::transfer::{answered_within, answers, has_caught_up};
 
 /// How often [`raft_failed`] polls. It doesn't wait for changes of Raft's metrics, because every write would wake it.

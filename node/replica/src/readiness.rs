@@ -9,8 +9,9 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::leadership::linearize;
-use crate::member::{Member, Serving};
+use crate::member::Member;
 use crate::peer_calls::PeerCall;
+use crate::serving::Serving;
 use crate::time::Deadline;
 
 /// The timeout for confirming the leader. It is shorter than the timeout of a readiness probe.

@@ -17,7 +17,7 @@ use coffer_memory::{Account, Budget, Consumer, Mode, Pool, Shortage};
 
 use crate::error::ServiceError;
 use crate::gate::overloaded;
-use crate::member::Limits;
+use crate::limits::Limits;
 use crate::time::Deadline;
 
 /// The maximum number of heavy requests that compute at once. Each needs one of the runtime's 512 blocking threads,

@@ -12,8 +12,8 @@ use coffer_storage::StateHash;
 use crate::error::ServiceError;
 use crate::gate::{GivenUp, Permit, blocking};
 use crate::leadership::wait_applied;
-use crate::member::Serving;
 use crate::refusal::Refusal;
+use crate::serving::Serving;
 use crate::time::Deadline;
 
 /// Answers a client's `StateHash` call: waits until this member has applied `at_least_index`, and hashes the requested

@@ -16,9 +16,9 @@ use tokio::time::timeout_at;
 use crate::confirmation::{GaveUp, while_confirmed};
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::gate::Permit;
-use crate::member::Serving;
 use crate::proposal_queue::{Answer, Queued};
 use crate::sequencers::{Sequenced, Ticket, Work};
+use crate::serving::Serving;
 use crate::time::Deadline;
 
 /// A submitted request whose results can be awaited. It is ordered behind the requests that were submitted earlier for

@@ -17,7 +17,7 @@ use prost::Message;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{LeaderHint, ServiceError};
-use crate::member::Serving;
+use crate::serving::Serving;
 use crate::time::Deadline;
 
 /// The most log entries that a member may lack and still count as caught up. A successor waits for the missing entries,

@@ -2,8 +2,10 @@
 
 use bson::{DateTime, doc};
 use coffer_client::Client;
-use coffer_client::tenants::is_erased;
-use coffer_proto::v1::StartBackupRequest;
+use coffer_client::tenants::{RestoreTenantRequest, TenantDetails, is_erased};
+use coffer_proto::message;
+use coffer_proto::v1::restore_target::Target;
+use coffer_proto::v1::{RestoreTarget, StartBackupRequest};
 use coffer_replica::set_time::is_trusted;
 
 use super::tenants::{count, eventually, insert, set_rule, ship_log, start_with_backups, until_details};
@@ -142,5 +144,31 @@ async fn a_replica_set_that_was_stopped_for_days_waits_before_it_erases() {
     let now_ms = DateTime::now().timestamp_millis() + 8 * DAY_MS;
     eventually(async || client.admin().confirm_time(now_ms).await).await;
     until_details(&client, "acme", is_erased).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_to_a_time_does_not_silently_stop_at_an_entry_from_the_future() {
+    const HOUR_MS: i64 = 3_600_000;
+    let (set, client) = start_with_backups().await;
+    set_rule(&client).await;
+    // A confirmed mistake leaves the same log as a leader of release 0.3.0 whose clock was ahead.
+    for (step_ms, ahead_ms) in [(HOUR_MS, HOUR_MS), (-HOUR_MS, 0)] {
+        set.set_clocks(step_ms);
+        until_alert(&set, "time_unconfirmed").await;
+        eventually(async || client.admin().confirm_time(DateTime::now().timestamp_millis() + ahead_ms).await)
+            .await;
+        until_all_trust_the_time(&set).await;
+        insert(&client, "acme_shop", vec![doc! {}]).await;
+    }
+    let target = Some(RestoreTarget { target: Some(Target::TimeMs(DateTime::now().timestamp_millis())) });
+    ship_log(&client).await;
+    let request = message!(RestoreTenantRequest { name: "acme".to_owned(), target });
+    eventually(async || client.tenants().restore(request.clone()).await).await;
+    let has_finished =
+        |details: &TenantDetails| details.restore.as_ref().is_some_and(|restore| restore.finished_ms != 0);
+    let failure = until_details(&client, "acme", has_finished).await.restore.unwrap().failure;
+    assert!(failure.contains("in the future"), "{failure}");
+    assert_eq!(count(&client, "acme_shop").await.unwrap(), 2);
     set.stop().await;
 }

@@ -1,11 +1,15 @@
 //! Members come and go.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bson::doc;
 use coffer_proto::v1::{
     AddMemberRequest, KeysRequest, PromoteMemberRequest, RemoveMemberRequest, StateHashRequest,
+    TransferLeaderRequest,
 };
 use coffer_proto::wire::{error_metadata, reason as reasons};
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{BasicNode, EntryPayload, Membership};
 use tonic::Code;
 
 use super::{ReplicaSet, insert, reason, until};
@@ -100,5 +104,25 @@ async fn a_removal_that_leaves_no_majority_is_refused() {
     set.member(others[0]).kill();
     let refused = leader.admin().remove_member(RemoveMemberRequest { id: others[1] }).await.unwrap_err();
     assert!(refused.message().contains("no majority"), "{refused}");
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_completes_the_joint_membership_that_it_finds() {
+    let set = ReplicaSet::start().await;
+    let leader = set.leader().await;
+    let successor = set.follower().await;
+    // What a leader of release 0.3.0 leaves if it dies half-way through removing the third member.
+    let voters = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([leader.id, successor.id])];
+    let nodes = set.members.iter().map(|member| (member.id, BasicNode::new(&member.address)));
+    let joint = Membership::new(voters.clone(), BTreeMap::from_iter(nodes)).unwrap();
+    leader.raft().append_membership(joint, EntryPayload::Blank, []).await.unwrap();
+    leader.admin().transfer_leader(TransferLeaderRequest { to: successor.id }).await.unwrap();
+    until("the new voters alone", || async {
+        successor.serving().with_view(|view| {
+            view.membership().get_joint_config()[..] == voters[1..] && view.membership().nodes().count() == 2
+        })
+    })
+    .await;
     set.stop().await;
 }

@@ -11,9 +11,9 @@ use tokio::time::timeout_at;
 use super::{Loan, Sequenced, Work};
 use crate::Boxed;
 use crate::error::ServiceError;
-use crate::member::Serving;
 use crate::proposal_queue::Queued;
 use crate::propose::skips_events;
+use crate::serving::Serving;
 use crate::submission::{applied, sequenced};
 use crate::time::Deadline;
 

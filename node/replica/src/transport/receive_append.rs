@@ -25,7 +25,8 @@ use tonic::{Code, Status, Streaming};
 use super::append_check::AppendCheck;
 use super::convert;
 use super::service::stopped;
-use crate::member::{Member, Serving};
+use crate::member::Member;
+use crate::serving::Serving;
 
 /// The state that the request half and the answer half of one stream share. It is dropped when the stream has ended.
 struct Shared {

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
 use super::receive_snapshot::{SNAPSHOTS_RECEIVED, check_header, install};
-use crate::member::Serving;
+use crate::serving::Serving;
 
 /// The timeout for the leader's next step. A working leader sends a `Save` step at least every five minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(10);

@@ -29,7 +29,8 @@ use super::route::{Route, RouteError};
 use super::{convert, receive_append, receive_snapshot, stored_votes};
 use crate::condition::NotServing;
 use crate::leadership::read_raft_state;
-use crate::member::{Member, Serving};
+use crate::member::Member;
+use crate::serving::Serving;
 
 /// A member's implementation of the gRPC service `coffer.internal.v1.Raft`.
 pub struct RaftService {

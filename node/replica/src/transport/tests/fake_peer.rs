@@ -14,7 +14,8 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::channels::lazy_channel;
-use crate::member::{Limits, Member, MemberIdentity};
+use crate::limits::Limits;
+use crate::member::{Member, MemberIdentity};
 use crate::transport::Peer;
 
 type Answer = pb::append_response::Result;
