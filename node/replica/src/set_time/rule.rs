@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::TimeTrust;
 /// How far wall clocks may differ and still agree.
 pub const MAX_DISAGREEMENT_MS: i64 = 60_000;
 
-/// How far the majority's time may move against the uptime within [`CORRECTION_PERIOD_MS`]. Anything further is a jump.
+/// How far the majority's time may move against the uptime within `CORRECTION_PERIOD_MS`. Anything further is a jump.
 pub const MAX_CORRECTION_MS: i64 = 5 * 60_000;
 
 /// Corrections within one such period add up, so that a clock that runs far too fast counts as a jump too.
