@@ -6,13 +6,14 @@
 //! | --- | --- |
 //! | twice the reserve | the log that is kept for lagging members |
 //! | the reserve | writes that add data, and incoming snapshots |
-//! | half of the reserve | compactions |
+//! | half of the reserve | compactions, except in a database that has a [`ReserveLoan`] |
 //! | [`DiskSpace::MARGIN_BYTES`] | deletes on a leader, and all entries on a follower |
+//! | half of the margin | the compactions of a database that has a [`ReserveLoan`] |
 //!
 //! Space for the writes that are not in database files yet doesn't count as free.
 
 use std::{
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -21,7 +22,7 @@ use std::{
 
 use coffer_disk::Disk;
 use coffer_document::{DocumentError, ErrorCode};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use crate::{LogStore, StorageOptions};
 
@@ -30,6 +31,38 @@ const MIN_LOG_BYTES: u64 = 16 << 20;
 
 /// A byte of the log takes at most about this much in database files.
 const FILE_BYTES_PER_LOG_BYTE: u64 = 2;
+
+/// The current loans of all members in this process. RocksDB's threads know only a disk and a path, and look a loan up by
+/// these.
+static LOANS: Mutex<Vec<Arc<LoanTerms>>> = Mutex::new(Vec::new());
+
+struct LoanTerms {
+    disk: Arc<dyn Disk>,
+    /// The directory of the database.
+    dir: PathBuf,
+    /// The free bytes that the database's compactions must leave.
+    floor: Arc<AtomicU64>,
+}
+
+/// Lets the compactions of one database use most of the reserve, until this guard is dropped. A compaction must write
+/// its new files before it deletes the old ones, so freeing the space of dropped data first takes space.
+pub(crate) struct ReserveLoan(Arc<LoanTerms>);
+
+impl ReserveLoan {
+    /// The free bytes that compactions must leave on `disk`, if `path` belongs to a database that has a loan.
+    pub(crate) fn floor_for(disk: &Arc<dyn Disk>, path: &Path) -> Option<u64> {
+        let loans = LOANS.lock();
+        let terms =
+            loans.iter().find(|terms| Arc::ptr_eq(&terms.disk, disk) && path.starts_with(&terms.dir))?;
+        Some(terms.floor.load(Ordering::Relaxed))
+    }
+}
+
+impl Drop for ReserveLoan {
+    fn drop(&mut self) {
+        LOANS.lock().retain(|terms| !Arc::ptr_eq(terms, &self.0));
+    }
+}
 
 /// How much room a disk has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +83,8 @@ pub struct DiskSpace {
     reserve: u64,
     max_log_bytes: u64,
     free: AtomicU64,
+    /// The free bytes that compactions must leave even with a [`ReserveLoan`]. Follows the needs of the next checkpoint.
+    loan_floor: Arc<AtomicU64>,
     room: RwLock<Room>,
     /// The members whose disks keep the replica set from taking more data, although this one has room.
     blocking_peers: RwLock<Vec<u64>>,
@@ -67,6 +102,7 @@ impl DiskSpace {
             reserve: options.reserve_bytes,
             max_log_bytes: options.max_log_bytes,
             free: AtomicU64::new(u64::MAX),
+            loan_floor: Arc::new(AtomicU64::new(Self::MARGIN_BYTES)),
             room: RwLock::new(Room::Enough),
             blocking_peers: RwLock::default(),
         }
@@ -78,6 +114,8 @@ impl DiskSpace {
             && let Ok(free) = self.disk.free_space(&self.dir)
         {
             self.free.store(free, Ordering::Relaxed);
+            let floor = self.needed_for_checkpoint().saturating_add(Self::MARGIN_BYTES / 2);
+            self.loan_floor.store(floor, Ordering::Relaxed);
             let available = self.available();
             let mut room = self.room.write();
             // A shortage ends a little later than it begins, or every compaction would end it and begin it again.
@@ -114,6 +152,21 @@ impl DiskSpace {
 
     fn available(&self) -> u64 {
         self.free().saturating_sub(self.needed_for_checkpoint())
+    }
+
+    /// Lends the reserve to the compactions of the database in `dir`. Returns `None` if the last measurement has left
+    /// nothing to lend.
+    pub(crate) fn lend_reserve(&self, dir: &Path) -> Option<ReserveLoan> {
+        if self.free() <= self.loan_floor.load(Ordering::Relaxed) {
+            return None;
+        }
+        let terms = Arc::new(LoanTerms {
+            disk: self.disk.clone(),
+            dir: dir.to_owned(),
+            floor: self.loan_floor.clone(),
+        });
+        LOANS.lock().push(terms.clone());
+        Some(ReserveLoan(terms))
     }
 
     /// The size up to which the log may grow; `None` if that is unknown, because there is no reserve.

@@ -2,17 +2,17 @@
 
 use std::{
     any::Any,
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     ffi::OsString,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use coffer_disk::{DescriptorPool, Disk, DiskFile, DiskMeta, OpenMode};
 use parking_lot::Mutex;
 
-use crate::StorageOptions;
+use crate::{StorageOptions, disk_space::ReserveLoan};
 
 type LockedPaths = Arc<Mutex<HashSet<PathBuf>>>;
 
@@ -21,8 +21,10 @@ pub struct DatabaseDisk {
     disk: Arc<dyn Disk>,
     pool: Arc<DescriptorPool>,
     locked: LockedPaths,
-    /// The free space that compactions must leave.
+    /// The free space that compactions must leave, unless their database has a [`ReserveLoan`].
     kept_free: u64,
+    /// The tables that were opened for writing. A table is complete when its handle is gone.
+    new_tables: Mutex<HashMap<PathBuf, Weak<dyn DiskFile>>>,
 }
 
 struct PathLock {
@@ -37,6 +39,7 @@ impl DatabaseDisk {
             pool: DescriptorPool::new(options.disk.clone(), options.max_descriptors),
             locked: LockedPaths::default(),
             kept_free: options.reserve_bytes / 2,
+            new_tables: Mutex::default(),
         }
     }
 
@@ -44,11 +47,21 @@ impl DatabaseDisk {
     pub fn descriptors(&self) -> usize {
         self.pool.descriptors()
     }
+
+    fn is_being_written(&self, table: &Path) -> bool {
+        self.new_tables.lock().get(table).is_some_and(|file| file.strong_count() > 0)
+    }
 }
 
 impl Disk for DatabaseDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
-        self.pool.open(path, mode)
+        let file = self.pool.open(path, mode)?;
+        if mode != OpenMode::Read && path.extension().is_some_and(|extension| extension == "sst") {
+            let mut tables = self.new_tables.lock();
+            tables.retain(|_, table| table.strong_count() > 0);
+            tables.insert(path.to_owned(), Arc::downgrade(&file));
+        }
+        Ok(file)
     }
 
     /// Locks in memory, because a file's lock would cost a descriptor for each database. The lock of the data directory already
@@ -60,8 +73,18 @@ impl Disk for DatabaseDisk {
         }
     }
 
-    fn free_space(&self, dir: &Path) -> io::Result<u64> {
-        Ok(self.disk.free_space(dir)?.saturating_sub(self.kept_free))
+    /// The space that compactions may use. Each write of a compaction is checked against the answer for its new table.
+    ///
+    /// After a compaction has run out of space, RocksDB also asks with the path of an input table or of the directory, and
+    /// starts no compaction without room for twice its input. Dropped data is input that takes no room in the output, so
+    /// that estimate would keep a full disk full. A database with a [`ReserveLoan`] therefore passes the estimate always.
+    fn free_space(&self, path: &Path) -> io::Result<u64> {
+        let kept_free = match ReserveLoan::floor_for(&self.disk, path) {
+            None => self.kept_free,
+            Some(floor) if self.is_being_written(path) => floor,
+            Some(_) => return Ok(u64::MAX),
+        };
+        Ok(self.disk.free_space(path)?.saturating_sub(kept_free))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<DiskMeta> {

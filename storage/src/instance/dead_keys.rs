@@ -16,7 +16,7 @@ use std::{
 
 use coffer_keyring::DatabaseId;
 use librocksdb_sys::rocksdb_options_t;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rocksdb::{AsRawPtr, Options};
 
 use super::Key;
@@ -32,6 +32,10 @@ const MIN_DELETIONS: u64 = 32;
 
 /// The shortest time between two such compactions of one database.
 const RECLAIM_PAUSE: Duration = Duration::from_secs(300);
+
+/// The pause after a compaction of dead ranges has failed. It doubles with each further failure, up to the maximum.
+const FIRST_RETRY_PAUSE: Duration = Duration::from_secs(2);
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(120);
 
 unsafe extern "C" {
     fn coffer_count_skips(options: *mut rocksdb_options_t);
@@ -70,6 +74,36 @@ impl Section {
 /// The databases whose scans have stepped over dead keys since the last look, so that nobody needs to look at all of them.
 pub type SlowedDatabases = Arc<Mutex<BTreeSet<DatabaseId>>>;
 
+/// What remains to be done about the dead ranges of one instance: the keys of dropped collections, dropped indexes and
+/// trimmed events.
+#[derive(Default)]
+pub struct PendingRanges {
+    /// Set while deleted ranges wait for a compaction. Snapshots below this RocksDB sequence number can still read them.
+    pub deleted_at: Option<u64>,
+    /// Whether ranges were left that are worth a compaction only on a disk that is short of space.
+    pub has_small_ranges: bool,
+    /// Set if the last compaction has failed.
+    pub retry: Option<Retry>,
+}
+
+/// The next attempt after a compaction of dead ranges has failed.
+#[derive(Clone, Copy)]
+pub struct Retry {
+    /// When the attempt is due.
+    pub due: Instant,
+    /// The size of the dead ranges that the failure has left.
+    pub left_bytes: u64,
+    pause: Duration,
+}
+
+impl PendingRanges {
+    /// Schedules another attempt, after a pause that grows with each failure in a row.
+    pub fn note_failure(&mut self, left_bytes: u64) {
+        let pause = self.retry.map_or(FIRST_RETRY_PAUSE, |last| (last.pause * 2).min(MAX_RETRY_PAUSE));
+        self.retry = Some(Retry { due: Instant::now() + pause, left_bytes, pause });
+    }
+}
+
 /// The dead keys of one instance.
 pub struct DeadKeys {
     database: DatabaseId,
@@ -80,6 +114,7 @@ pub struct DeadKeys {
     deletions: AtomicU64,
     /// When the whole database was last compacted for their space.
     reclaimed: Mutex<Option<Instant>>,
+    pending_ranges: Mutex<PendingRanges>,
 }
 
 /// Adds the skips of a scan to its database. An iterator reports when it is dropped, so this must be dropped right after it.
@@ -111,7 +146,13 @@ impl DeadKeys {
             skips: Mutex::default(),
             deletions: AtomicU64::new(0),
             reclaimed: Mutex::new(None),
+            pending_ranges: Mutex::default(),
         }
+    }
+
+    /// Locks the state of the work on dead ranges. Only that work uses the lock, and holds it during compactions.
+    pub fn pending_ranges(&self) -> MutexGuard<'_, PendingRanges> {
+        self.pending_ranges.lock()
     }
 
     /// For a scan that begins at `start`.

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, ops::Range, path::PathBuf};
 
-use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, WriteBatch};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, WriteBatch, properties};
 
 use super::{live, opener::MANIFEST_BYTES};
 use crate::error::StorageError;
@@ -55,6 +55,15 @@ pub fn compact(db: &DB) {
 /// The same for the tables with keys in `range`.
 pub fn compact_range(db: &DB, range: &Range<Vec<u8>>) {
     db.compact_range_opt(Some(&range.start), Some(&range.end), &thorough());
+}
+
+/// As [`compact_range`], and returns false if the compaction may have failed, as for lack of space. RocksDB's C interface
+/// returns no result, so the failure of any other flush or compaction of `db` at the same time counts too.
+pub fn try_compact_range(db: &DB, range: &Range<Vec<u8>>) -> bool {
+    let failures = || db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten();
+    let before = failures();
+    compact_range(db, range);
+    failures() == before
 }
 
 fn thorough() -> CompactOptions {

@@ -6,13 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bson::doc;
+use bson::{Binary, doc, spec::BinarySubtype};
 use coffer_disk::Disk;
 use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, command::Action};
+use coffer_proto::internal::v1::{Command, DropCollection, command::Action};
 use coffer_testkit::sim::SimDisk;
 use parking_lot::Mutex;
+use rand::RngExt;
 
 use super::{
     TestNode,
@@ -119,6 +120,99 @@ fn compactions_leave_half_of_the_reserve_to_the_log_and_the_database_goes_on() {
         compact(instance.db());
         std::thread::yield_now();
     }
+}
+
+/// Stores `count` documents of 100 kB that can't be compressed, in files.
+fn store_noise(node: &mut TestNode, db: u64, collection: &str, count: i32) {
+    let mut random = coffer_testkit::seeded();
+    for id in 0..count {
+        let mut bytes = vec![0_u8; 100_000];
+        random.fill(&mut bytes[..]);
+        let noise = Binary { subtype: BinarySubtype::Generic, bytes };
+        node.run(insert(db, collection, &[doc! { "_id": id, "noise": noise }]));
+    }
+    node.engine.databases().checkpoint().unwrap();
+}
+
+fn trim_events(node: &mut TestNode) {
+    for trim in node.due_trims(i64::MAX) {
+        node.run(Action::TrimEvents(trim));
+    }
+}
+
+/// A member whose database has 3 MB in the collection `kept`, and 4 MB in the collection `dropped`.
+fn member_with_two_collections(dir: &Path) -> (TestNode, SimDisk, u64) {
+    let (mut node, disk, db) = member(dir);
+    store_noise(&mut node, db, "kept", 30);
+    store_noise(&mut node, db, "dropped", 40);
+    (node, disk, db)
+}
+
+fn drop_collection(node: &mut TestNode, db: u64) {
+    node.run(Action::DropCollection(DropCollection { database_id: db, name: "dropped".into() }));
+}
+
+/// Reclaims space once, and returns whether the files of the database have lost the collection `dropped`.
+fn reclaims(node: &TestNode, db: u64) -> bool {
+    node.engine.databases().reclaim_space();
+    node.engine.databases().instance(DatabaseId(db)).unwrap().size_on_disk() < 4_000_000
+}
+
+fn wait_until_reclaimed(node: &TestNode, db: u64) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !reclaims(node, db) {
+        assert!(Instant::now() < deadline, "the dropped collection still takes its space");
+        std::thread::yield_now();
+    }
+    assert_eq!(count(node, db, "kept", doc! {}, 0, 0), 30);
+    assert_eq!(*node.log.failed().borrow(), None);
+}
+
+#[test]
+fn a_drop_frees_space_on_a_disk_that_refuses_other_compactions() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, disk, db) = member_with_two_collections(dir.path());
+    trim_events(&mut node);
+    node.engine.databases().checkpoint().unwrap();
+    assert_ne!(leave(&node, &disk, RESERVE / 2 - MIB), Room::Enough);
+    // After this failure, RocksDB demands more room for a compaction than the disk has.
+    compact(node.engine.databases().instance(DatabaseId(db)).unwrap().db());
+    let used = disk.used();
+    drop_collection(&mut node, db);
+    wait_until_reclaimed(&node, db);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while disk.used() + 3 * MIB > used {
+        assert!(Instant::now() < deadline, "the old files were not deleted");
+        std::thread::yield_now();
+    }
+}
+
+#[test]
+fn a_drop_frees_space_once_its_events_are_trimmed_and_older_snapshots_have_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, disk, db) = member_with_two_collections(dir.path());
+    assert_ne!(leave(&node, &disk, RESERVE / 2 - MIB), Room::Enough);
+    drop_collection(&mut node, db);
+    assert!(!reclaims(&node, db), "the events of the inserts need the documents");
+    let snapshot = node.engine.databases().instance(DatabaseId(db)).unwrap().pin().unwrap();
+    trim_events(&mut node);
+    assert!(!reclaims(&node, db), "the snapshot needs the documents");
+    drop(snapshot);
+    wait_until_reclaimed(&node, db);
+}
+
+#[test]
+fn reclaiming_leaves_half_of_the_margin_and_is_retried() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, disk, db) = member_with_two_collections(dir.path());
+    trim_events(&mut node);
+    node.engine.databases().checkpoint().unwrap();
+    // A copy of the collection `kept` would fit on the disk, but not above half of the margin.
+    assert_eq!(leave(&node, &disk, DiskSpace::MARGIN_BYTES / 2 + MIB), Room::Full);
+    drop_collection(&mut node, db);
+    assert!(!reclaims(&node, db));
+    assert_ne!(leave(&node, &disk, RESERVE / 2 - MIB), Room::Enough);
+    wait_until_reclaimed(&node, db);
 }
 
 #[test]

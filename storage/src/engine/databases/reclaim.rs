@@ -5,8 +5,11 @@
 //! A *dead range* is a range of keys that belongs to nothing that still exists. Dead ranges are derived from the
 //! catalog, so work that a shutdown has interrupted is found again after the restart. A *dead key* is a deleted or
 //! replaced key that scans still have to step over.
+//!
+//! On a disk that refuses writes, no later write causes a compaction. So dead ranges stay pending until their compaction
+//! has succeeded, and that compaction may use most of the disk's reserve.
 
-use std::{collections::BTreeSet, ops::Range, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeSet, ops::Range, sync::Arc, time::Instant};
 
 use coffer_keyring::DatabaseId;
 use rocksdb::properties;
@@ -22,7 +25,7 @@ use crate::{
     instance::{
         CollectionId, DatabaseInstance, Key,
         live::approximate_size,
-        rewrite::{compact, compact_range},
+        rewrite::{compact, compact_range, try_compact_range},
     },
 };
 
@@ -30,7 +33,7 @@ use crate::{
 const MIN_BYTES: u64 = 1 << 20;
 
 /// A dead range is compacted only if it takes at least `1 / MIN_SHARE` of its database, because the compaction also
-/// rewrites the live data in the same files.
+/// rewrites the live data in the same files. This limit doesn't apply while the disk is short of space.
 const MIN_SHARE: u64 = 16;
 
 /// The size of RocksDB's first level. A flushed file spans all keys, so compacting any range rewrites up to this many
@@ -41,6 +44,9 @@ const FIRST_LEVEL_BYTES: u64 = 256 << 20;
 /// Compacting this many bytes takes about as long as stepping over one dead key.
 const BYTES_PER_SKIP: u64 = 8;
 
+/// The RocksDB property with the sequence number of the oldest snapshot.
+const OLDEST_SNAPSHOT_SEQUENCE: &str = "rocksdb.oldest-snapshot-sequence";
+
 impl Databases {
     /// Frees disk space in all open databases. Compacts new dead ranges, small databases that consist mostly of deleted
     /// keys, and the databases of tenants that are over their quota. Blocks; [`Self::end_rewrites`] cancels the
@@ -48,11 +54,13 @@ impl Databases {
     pub(crate) fn reclaim_space(&self) {
         for slot in self.slots() {
             let Some(instance) = slot.instance() else { continue };
-            if instance.take_deleted_ranges()
-                && let Err(error) = self.reclaim(&instance)
-            {
+            if let Err(error) = self.reclaim(&instance) {
                 // Logging is enough here: a failing disk also fails the next write, which stops the member.
                 tracing::debug!(%error, "the space of dropped data was not reclaimed");
+            }
+            if instance.dead_keys().pending_ranges().retry.is_some() {
+                // A database that is closed as idle would get no further attempt.
+                slot.note_use();
             }
             if is_mostly_deleted(&instance) {
                 compact(instance.db());
@@ -108,22 +116,93 @@ impl Databases {
         Ok(Some(before.saturating_sub(instance.size_on_disk())))
     }
 
-    /// Compacts the dead ranges of one database that are large enough to be worth it.
+    /// Compacts the pending dead ranges of one database, unless they must wait for a snapshot to end, for room on the
+    /// disk, or for the pause after a failure.
     fn reclaim(&self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {
-        if instance.size_on_disk() < MIN_BYTES {
+        let mut pending = instance.dead_keys().pending_ranges();
+        // Later deletions are not taken while earlier ones wait for a snapshot. Otherwise a database that always has
+        // some snapshot, and keeps trimming events, would wait forever.
+        if pending.deleted_at.is_none() {
+            let is_due = instance.take_deleted_ranges()
+                || pending.retry.is_some_and(|retry| retry.due <= Instant::now())
+                || (pending.has_small_ranges && self.space.room() != Room::Enough);
+            pending.deleted_at = is_due.then(|| instance.db().latest_sequence_number());
+        }
+        let Some(deleted_at) = pending.deleted_at else { return Ok(()) };
+        if has_snapshot_before(instance, deleted_at) {
             return Ok(());
         }
-        // The state is a temporary, so that its RocksDB snapshot is released before the compactions.
-        let ranges = dead_ranges(&State::written(instance.clone()))?;
-        for range in ranges {
-            let bytes = approximate_size(instance.db(), &range.start, &range.end)
-                .map_err(|error| StorageError::io("measure dropped data", error))?;
-            if bytes >= MIN_BYTES.max(instance.size_on_disk() / MIN_SHARE) && !self.is_stopping() {
-                compact_range(instance.db(), &range);
+        let ranges = large_dead_ranges(instance)?;
+        let is_short = !ranges.is_empty() && self.space.measure() != Room::Enough;
+        // A compaction begins with a flush, and a flush that finds no space stops the member.
+        if is_short && !self.has_room_for_flush() {
+            return Ok(());
+        }
+        pending.deleted_at = None;
+        pending.has_small_ranges = false;
+        // Only newly dropped data ends the pause after a failure early.
+        let dead_bytes: u64 = ranges.iter().map(|(_, bytes)| bytes).sum();
+        if pending
+            .retry
+            .is_some_and(|retry| Instant::now() < retry.due && dead_bytes < retry.left_bytes + MIN_BYTES)
+        {
+            return Ok(());
+        }
+        let loan = if is_short { self.space.lend_reserve(instance.db().path()) } else { None };
+        if is_short && loan.is_none() {
+            pending.note_failure(dead_bytes);
+            return Ok(());
+        }
+        let mut left_bytes = 0;
+        for (range, first_bytes) in ranges.iter().take_while(|_| !self.is_stopping()) {
+            // Measure again, because the compaction of an earlier range may have covered this one.
+            let measure =
+                || approximate_size(instance.db(), &range.start, &range.end).unwrap_or(*first_bytes);
+            let bytes = measure();
+            if bytes < MIN_BYTES {
+                continue;
             }
+            if !is_short && bytes < instance.size_on_disk() / MIN_SHARE {
+                pending.has_small_ranges = true;
+            } else if !try_compact_range(instance.db(), range) && measure() >= MIN_BYTES {
+                left_bytes += bytes;
+            }
+        }
+        match left_bytes {
+            0 => pending.retry = None,
+            _ => pending.note_failure(left_bytes),
         }
         Ok(())
     }
+}
+
+/// Whether a reader has a snapshot from before the RocksDB sequence number `sequence`. A compaction would copy all data
+/// that such a snapshot can read, and so free nothing.
+fn has_snapshot_before(instance: &DatabaseInstance, sequence: u64) -> bool {
+    let oldest = || instance.db().property_int_value(OLDEST_SNAPSHOT_SEQUENCE).ok().flatten();
+    // The instance's own snapshot includes every drop, but can be older than writes that change no data.
+    instance.is_pinned() && oldest().is_some_and(|oldest| oldest < sequence)
+}
+
+/// A range of keys, and about how many bytes it takes.
+type SizedRange = (Range<Vec<u8>>, u64);
+
+/// Returns the dead ranges of at least `MIN_BYTES`, the largest first.
+fn large_dead_ranges(instance: &Arc<DatabaseInstance>) -> Result<Vec<SizedRange>, StorageError> {
+    let mut large = Vec::new();
+    if instance.size_on_disk() < MIN_BYTES {
+        return Ok(large);
+    }
+    let ranges = dead_ranges(&State::written(instance.clone()))?;
+    for range in ranges {
+        let bytes = approximate_size(instance.db(), &range.start, &range.end)
+            .map_err(|error| StorageError::io("measure dropped data", error))?;
+        if bytes >= MIN_BYTES {
+            large.push((range, bytes));
+        }
+    }
+    large.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    Ok(large)
 }
 
 /// Whether a database smaller than RocksDB's first level has had at least as many keys deleted as it has left. A result
