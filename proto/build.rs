@@ -43,7 +43,7 @@ const JSON: [&str; 4] =
     [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
 
 /// Public messages that were added after release 0.2.0. They can gain fields without breaking the driver's users.
-const NON_EXHAUSTIVE: [&str; 22] = [
+const NON_EXHAUSTIVE: [&str; 26] = [
     ".coffer.v1.ChangeTenantRequest",
     ".coffer.v1.CheckRetirementRequest",
     ".coffer.v1.CheckRetirementResponse",
@@ -54,11 +54,15 @@ const NON_EXHAUSTIVE: [&str; 22] = [
     ".coffer.v1.EraseTenantRequest",
     ".coffer.v1.ErasureReceipt",
     ".coffer.v1.ExportPiece",
+    ".coffer.v1.FinishUpgradeRequest",
+    ".coffer.v1.FinishUpgradeResponse",
     ".coffer.v1.MatchDatabasesRequest",
     ".coffer.v1.MatchDatabasesResponse",
     ".coffer.v1.MemberCleanup",
     ".coffer.v1.NamedTenant",
     ".coffer.v1.RestoreTenantRequest",
+    ".coffer.v1.SetMemberAddressesRequest",
+    ".coffer.v1.SetMemberAddressesResponse",
     ".coffer.v1.TenantCleanup",
     ".coffer.v1.TenantDetails",
     ".coffer.v1.TenantErasure",

@@ -292,6 +292,18 @@ groups:
         annotations:
           summary: A member's disk hangs or is far slower than the others
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0103"
+      - alert: CofferDatabaseDamaged
+        expr: coffer_alerts{kind="database_damaged"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A member's copy of a database is damaged
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0104"
+      - alert: CofferOtherFounding
+        expr: coffer_alerts{kind="other_founding"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Two replica sets with the same id are running
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0120"
       - alert: CofferClockDisagrees
         expr: coffer_alerts{kind="clock_disagrees"} > 0
         labels: {severity: warning}

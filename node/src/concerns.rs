@@ -1,34 +1,63 @@
-//! Monitors a serving member, and sets its concerns: no leader, unreachable members.
+//! Monitors a serving member, and sets its concerns: no leader, unreachable members, a changed address.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use coffer_replica::RaftView;
-use coffer_replica::{Concern, Member};
+use coffer_replica::addresses::unstored_addresses;
+use coffer_replica::{Concern, Member, RaftView};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
-use crate::config::ClusterSection;
+use crate::boot::write_marker;
+use crate::config::{ClusterSection, Config};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a member may leave the leader's messages unanswered before the leader's status says so.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs until it is dropped.
-pub(crate) async fn monitor_set(member: &Member, cluster: &ClusterSection) -> Infallible {
+/// The warning of a member whose move is over. Its configured addresses would override any later change.
+const MOVE_IS_OVER: &str =
+    "the replica set has stored all addresses in cluster.members: remove cluster.moved";
+
+/// Runs until it is dropped. Also writes the marker of `cluster.marker_dir`, once the member belongs to a replica set.
+pub(crate) async fn monitor_set(member: &Member, config: &Config) -> Infallible {
+    let cluster = &config.cluster;
+    let mut lacks_marker = true;
     let Ok(serving) = member.serving() else { return std::future::pending().await };
     // A member that has just started hears of its leader in a moment.
     let mut ticks = interval_at(Instant::now() + Duration::from_secs(2), POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
+        if lacks_marker && serving.log.flushed().is_some() {
+            lacks_marker = false;
+            if let Err(error) = coffer_storage::blocking(|| write_marker(config)) {
+                member.warn(format!(
+                    "can't write to cluster.marker_dir, so an unmounted volume would go unnoticed: {error}"
+                ));
+            }
+        }
+        if cluster.moved && unstored_addresses(&serving, &cluster.addresses()).is_empty() {
+            member.warn(MOVE_IS_OVER);
+        }
         let now = serving.view();
+        member.concern(Concern::Address, other_address(&now, &member.identity().address));
         member.concern(Concern::Set, waits_for_set(&now, cluster));
         let started = now.membership().voter_ids().next().is_some();
         let text = "there is no leader: a majority of the members is unreachable, so writes fail";
         member.concern(Concern::Leader, (started && serving.lacks_leader()).then(|| text.to_owned()));
         member.concern(Concern::Peers, silent(&now));
     }
+}
+
+/// Peers and drivers dial the stored address, so they can't reach a member whose `configured` address has changed.
+fn other_address(now: &RaftView<'_>, configured: &str) -> Option<String> {
+    let id = now.id();
+    let stored = &now.membership().get_node(&id).filter(|node| node.addr != configured)?.addr;
+    Some(format!(
+        "the replica set knows this member's address as {stored}, but it is configured as {configured}: if the member has moved, run \
+         `coffer member set-address {id}={configured}`"
+    ))
 }
 
 /// What a member waits for that belongs to no replica set.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use coffer_proto::help::HelpCode;
+use coffer_replica::Expulsion;
 
 /// Why the process ends. The numbers follow sysexits.h (BSD) if it has a suitable one; supervisors and tests check for
 /// 77.
@@ -12,7 +13,7 @@ pub enum Exit {
     Stopped,
     /// The arguments or the configuration are wrong.
     Config,
-    /// A backup can't be read; only of `cofferd restore` and `cofferd backup`.
+    /// A backup can't be read; only of `cofferd restore`, `cofferd recover` and `cofferd backup`.
     Backup,
     /// An address cannot be listened on.
     Ports,
@@ -73,6 +74,14 @@ impl Exit {
 }
 
 impl Exit {
+    /// The status of a member that a peer has expelled. A supervisor must not start such a member again.
+    pub(crate) fn of_expulsion(expulsion: &Expulsion) -> Self {
+        match expulsion {
+            Expulsion::Superseded { .. } => Self::Foreign,
+            Expulsion::Emptied { .. } => Self::RolledBack,
+        }
+    }
+
     /// The help page; `None` for a requested stop.
     pub fn help_code(self) -> Option<HelpCode> {
         match self {

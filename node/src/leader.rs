@@ -6,24 +6,27 @@ use std::sync::Arc;
 use coffer_backup::Backups;
 use coffer_commands::{Context, maintenance};
 use coffer_keys::rotation::{Rotator, coordinate};
+use coffer_replica::addresses::follow_move;
 use coffer_replica::{complete_joint_membership, each_term};
-use coffer_verdict::Policy;
 
 use crate::compare::compare;
-use crate::config::StorageSection;
+use crate::config::Config;
 
 /// Runs until it is dropped.
 pub(crate) async fn lead(
     commands: &Context,
     rotator: &Arc<Rotator>,
     backups: &Arc<Backups>,
-    options: &StorageSection,
-    policy: Policy,
+    config: &Config,
 ) -> Infallible {
     let Ok(serving) = &commands.serving() else { return std::future::pending().await };
+    let options = &config.storage;
+    let policy = config.health.policy();
+    let addresses = &config.cluster.addresses();
     let work = |term| async move {
         tokio::select! {
             never = complete_joint_membership(&serving.raft) => never,
+            never = follow_move(&rotator.member, serving, addresses), if config.cluster.moved => never,
             never = coordinate(rotator, serving) => never,
             never = maintenance::work(commands, serving, term, options.expiry_interval.0) => never,
             never = coffer_keys::tenants::lead(&rotator.keys, serving, policy) => never,

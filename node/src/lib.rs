@@ -2,7 +2,7 @@
 //!
 //! This crate runs the lower ones as a process: [`config`] reads the configuration; `boot` starts a member step by
 //! step, and `lifecycle` runs it until its exit; [`metrics`] serves Prometheus; `compare` regularly compares the members'
-//! data; `restore` works on backups without a running member.
+//! data; `restore` works on backups and data directories without a running member.
 //!
 //! Invariant: no document content, no names of databases, collections or fields, and no keys reach a log, a metric or a
 //! panic message.

@@ -31,6 +31,7 @@ pub fn program(args: Args) -> Exit {
         Some(Command::Init(args)) => list_files(init_config::init(&args)),
         Some(Command::InitConfig(args)) => list_files(init_config::init_config(&args)),
         Some(Command::Restore(args)) => restore::restore(&args),
+        Some(Command::Recover(args)) => restore::recover(&args),
         Some(Command::Backup(command)) => restore::backup(&command),
         Some(Command::Completions { shell }) => print(&manual::completions(shell)),
         Some(Command::ManPages { directory }) => match manual::write_pages(&directory) {

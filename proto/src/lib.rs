@@ -21,6 +21,7 @@ pub mod internal {
 }
 
 pub mod check;
+pub mod founding;
 pub mod help;
 pub mod inventory;
 pub mod latency;

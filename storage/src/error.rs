@@ -71,7 +71,7 @@ pub enum StorageError {
     /// The data on disk is inconsistent: a part of it is missing or outdated.
     #[error(
         "{what}. This member's data was rolled back: parts of it are missing or outdated. Do not start it \
-         again: remove the member from the replica set, and add it under a new id with an empty directory"
+         again: replace the member by one with a new id and an empty directory (`coffer member replace`)"
     )]
     RolledBack {
         /// The inconsistent part, and the evidence.
@@ -80,6 +80,14 @@ pub enum StorageError {
     /// The files of a tenant's database are damaged in a backup or in a peer's copy.
     #[error("the copy of a tenant's database is damaged: {0}")]
     DamagedImage(String),
+    /// A file of a database is missing, or was cut short.
+    #[error("{} {what}", path.display())]
+    DamagedFile {
+        /// The file.
+        path: std::path::PathBuf,
+        /// What is wrong with the file, such as "is missing".
+        what: &'static str,
+    },
     /// Refused for now.
     #[error("{0}: retry later")]
     Busy(&'static str),
@@ -113,12 +121,14 @@ impl StorageError {
         }
     }
 
-    /// Whether a file has other bytes than those that were written to it.
-    pub(crate) fn is_corruption(&self) -> bool {
+    /// Whether a file has other bytes than those that were written to it, or a file that RocksDB needs is missing.
+    pub fn is_corruption(&self) -> bool {
         match self {
-            Self::Engine { source, .. } => source.kind() == rocksdb::ErrorKind::Corruption,
+            Self::Engine { source, .. } => {
+                matches!(source.kind(), rocksdb::ErrorKind::Corruption | rocksdb::ErrorKind::NotFound)
+            }
             Self::EncryptedFs(error) => error.is_corruption(),
-            Self::DamagedImage(_) => true,
+            Self::DamagedImage(_) | Self::DamagedFile { .. } => true,
             _ => false,
         }
     }

@@ -46,8 +46,8 @@ pub mod write_stages;
 pub mod raft {
     pub use crate::{
         raft_types::{
-            Entry, LeaderId, LogId, Membership, Node, Outcome, Proposal, SnapshotMeta, StoredMembership,
-            TypeConfig, Vote, WriteAnswer, WriteResponder, wire,
+            Entry, LeaderId, LogId, Membership, Node, Outcome, Payload, Proposal, SnapshotMeta,
+            StoredMembership, TypeConfig, Vote, WriteAnswer, WriteResponder, wire,
         },
         snapshot::Snapshot,
         state_machine::Raft,
@@ -69,11 +69,11 @@ pub use engine::{
     ScrubFile, Sessions, StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords,
     TEMPORARY_PREFIX, TailableCursor, TenantQueue, TenantRecords, TenantStatus, Tenants, TtlIndex,
     UNACCEPTED_RESTORE, Verbosity, check_delete, check_update, check_update_and_insert, detach_stored_wrap,
-    options_document,
+    options_document, reassemble_entry,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
-pub use instance::{APPLY_STALLS, DamageReport, RepairStage, opener::remove_tree};
+pub use instance::{APPLY_STALLS, DamageRecord, DamageReport, RepairStage, opener::remove_tree};
 pub use legacy::{needs_wider_limits, required_feature};
 pub use log::{LogStore, PeerMemory, WallClock, rolled_back};
 pub use options::{OPEN_DATABASE_BYTES, StorageOptions};
@@ -81,8 +81,8 @@ pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{FEATURE, Feature, Features};
 pub use rotation::{rebuild_form, remove_clear_copies};
 pub use snapshot::{
-    CopyLink, CopyReceiver, CopySender, ImageRepair, PinnedDatabase, PinnedDatabases, SnapshotReceiver,
-    SnapshotSource, read_export, send_image,
+    CopyLink, CopyReceiver, CopySender, ImageRepair, PinnedDatabase, PinnedDatabases, Replacement,
+    SnapshotReceiver, SnapshotSource, read_export, send_image,
 };
 pub use state_machine::StateMachine;
 pub use thresholds::Thresholds;

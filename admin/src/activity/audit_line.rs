@@ -139,6 +139,7 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
             (Revocations, "The tenant {tenant}: {detail}")
         }
         "tenant_changed" => (Keys, "The tenant {tenant}: {detail}"),
+        "recovered" => (Backups, "Became the survivor from which the replica set was recovered"),
         "backups_changed" => (Backups, "Backups: {detail}"),
         "backup_tested" => (BackupTests, "Tested a restore of the newest backup"),
         "segment_dropped" => (AuditLogs, "Deleted its audit log through line {through}, to free space"),

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
 use coffer_client::Credentials;
+use coffer_proto::founding::Founding;
 use coffer_proto::v1::admin_server::{Admin, AdminServer};
 use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::{Documents, DocumentsServer};
@@ -31,6 +32,7 @@ use super::script::{Script, Step};
 #[derive(Debug, Default)]
 struct Inner {
     status: Mutex<StatusResponse>,
+    founding: Mutex<Option<Founding>>,
     documents: Mutex<BTreeMap<Vec<u8>, Document>>,
     inserts: Mutex<Vec<InsertRequest>>,
     timeouts: Mutex<Vec<String>>,
@@ -117,6 +119,11 @@ impl FakeMember {
             .serve_with_incoming(connections);
         tokio::spawn(server);
         member
+    }
+
+    /// Makes the member report a replica set that was founded at this time, in milliseconds since 1970.
+    pub fn set_founded(&self, founded_ms: i64) {
+        *self.inner.founding.lock() = Some(Founding { founded_ms, ..Founding::default() });
     }
 
     pub fn set_status(&self, change: impl FnOnce(&mut StatusResponse)) {
@@ -417,7 +424,11 @@ impl Documents for FakeMember {
 
 impl Admin for FakeMember {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        Ok(Response::new(self.inner.status.lock().clone()))
+        let mut response = Response::new(self.inner.status.lock().clone());
+        if let Some(founding) = *self.inner.founding.lock() {
+            founding.add_to(response.metadata_mut());
+        }
+        Ok(response)
     }
 
     async fn keys(&self, _: Request<KeysRequest>) -> Result<Response<KeysResponse>, Status> {
@@ -435,6 +446,23 @@ impl Admin for FakeMember {
     ) -> Result<Response<coffer_proto::v1::ConfirmTimeResponse>, Status> {
         let time_ms = request.into_inner().time_ms;
         Ok(Response::new(coffer_proto::message!(coffer_proto::v1::ConfirmTimeResponse { time_ms })))
+    }
+
+    async fn set_member_addresses(
+        &self,
+        request: Request<SetMemberAddressesRequest>,
+    ) -> Result<Response<SetMemberAddressesResponse>, Status> {
+        let addresses = request.into_inner().addresses.into_iter();
+        let members = addresses.map(|(id, address)| Member { id, address, voter: true }).collect();
+        Ok(Response::new(coffer_proto::message!(SetMemberAddressesResponse { members })))
+    }
+
+    async fn finish_upgrade(
+        &self,
+        _: Request<FinishUpgradeRequest>,
+    ) -> Result<Response<FinishUpgradeResponse>, Status> {
+        let release_in_force = "9.9.9".to_owned();
+        Ok(Response::new(coffer_proto::message!(FinishUpgradeResponse { release_in_force, was_held: true })))
     }
 
     async fn transfer_leader(

@@ -96,6 +96,8 @@ pub enum AuditAction {
     EncryptionTurnedOn { round: u64, generation: Generation },
     /// The data is unencrypted from now on.
     EncryptionTurnedOff { round: u64, generation: Generation },
+    /// `cofferd recover` made this member the only one of its replica set, with the log up to `log_index`.
+    Recovered { log_index: u64, lost_members: Vec<u64> },
     /// The program started.
     Started { version: String },
     /// The member has its keys.
@@ -172,6 +174,7 @@ impl AuditAction {
             | Self::FormChangeOrdered { .. }
             | Self::EncryptionTurnedOn { .. }
             | Self::EncryptionTurnedOff { .. }
+            | Self::Recovered { .. }
             | Self::SegmentDropped { .. }
             | Self::BackupTested { .. }
             | Self::TailHealed { .. }

@@ -57,8 +57,10 @@ pub const CALLS: &[(Right, &[&str])] = &[
         &[
             "Admin/AddMember",
             "Admin/ConfirmTime",
+            "Admin/FinishUpgrade",
             "Admin/PromoteMember",
             "Admin/RemoveMember",
+            "Admin/SetMemberAddresses",
             "Admin/TransferLeader",
         ],
     ),
@@ -121,6 +123,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Raft/Copy",
             "Raft/PreVote",
             "Raft/ReadExport",
+            "Raft/RequestCopy",
             "Raft/Snapshot",
             "Raft/StoredVote",
             "Raft/TransferLeader",

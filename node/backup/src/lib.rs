@@ -30,6 +30,7 @@ mod record;
 mod replay;
 mod scratch;
 mod scratch_disk;
+mod shipped_log;
 mod staging;
 pub mod tenant_restore;
 mod worker;
@@ -44,6 +45,7 @@ pub use leader::lead;
 pub use leader::{BACKUP_LAG, BACKUP_TIME};
 pub use replay::{Replayed, replay};
 pub use scratch::Scratch;
+pub use shipped_log::ShippedLog;
 pub use worker::hold_log;
 
 /// Does this member's part of the backups, until it is dropped. The member must be serving.

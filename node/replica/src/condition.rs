@@ -81,6 +81,8 @@ pub struct NotServing {
 pub enum Concern {
     /// The customer key can't be reached, or access to it was denied but the member has not stopped yet.
     Key,
+    /// This member's copy of a database is damaged.
+    Damage,
     /// The replica set has not been initialized yet, or this member has not been added to it.
     Set,
     /// No majority has confirmed a leader for some time, or this member can't reach that leader.
@@ -96,6 +98,7 @@ impl Concern {
     fn help(self) -> Option<HelpCode> {
         match self {
             Self::Key => None,
+            Self::Damage => Some(HelpCode::DatabaseDamaged),
             Self::Set => Some(HelpCode::SetNotStarted),
             Self::Leader => Some(HelpCode::NoLeader),
             Self::Peers => Some(HelpCode::MemberSilent),

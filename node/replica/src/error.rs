@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
+use coffer_proto::help::HelpCode;
 use coffer_storage::StorageError;
 use coffer_storage::raft::TypeConfig;
 use openraft::RaftMetrics;
 use openraft::errors::ForwardToLeader;
 
-use crate::condition::NotServing;
+use crate::condition::{MemberState, NotServing};
 use crate::help::{hint, of_storage};
 use crate::refusal::Refusal;
 
@@ -154,7 +155,7 @@ impl ServiceError {
     }
 
     /// Converts a storage error. A missing database or an error in the request becomes `Refused`, and a cancellation
-    /// becomes `Deadline`. Anything else is this member's fault: it is logged with the name of the operation, `what`,
+    /// becomes `Deadline`. Damage becomes `NotServing`. Anything else is this member's fault: it is logged with the name of the operation, `what`,
     /// and becomes `Internal`.
     pub fn from_storage(what: &'static str, error: &StorageError) -> Self {
         if let StorageError::DatabaseNotFound(_) = error {
@@ -165,6 +166,11 @@ impl ServiceError {
         }
         match error.document_error() {
             Some(refusal) => Self::Refused(refusal.clone().into()),
+            // The instance has recorded the damage, so this member is about to hand over. Drivers retry this error on the next leader.
+            None if error.is_corruption() => Self::NotServing(NotServing {
+                state: MemberState::Recovering,
+                reason: format!("its copy of the database is damaged [{}]", HelpCode::DatabaseDamaged),
+            }),
             None => {
                 let help = hint(of_storage(error));
                 tracing::error!(what, %error, help, "a call failed because of an internal error");

@@ -9,6 +9,9 @@ use coffer_storage::{Feature, Features, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
+use crate::error::{ServiceError, Uncertainty};
+use crate::member::Member;
+use crate::membership::{leading, probe, refused};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::serving::Serving;
 use crate::system_records::{self, Expect};
@@ -79,6 +82,35 @@ pub async fn raise_features(serving: &Serving) -> Infallible {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Puts this program's features in force, although members hold an earlier release. Returns false if they were in force already.
+///
+/// # Errors
+/// `Membership` if a member doesn't answer or runs an older version. Otherwise, this member can't confirm that it leads, or the outcome of the
+/// change is unknown.
+pub async fn finish_upgrade(
+    member: &Member,
+    serving: &Serving,
+    deadline: &Deadline,
+) -> Result<bool, ServiceError> {
+    let metrics = leading(&serving.raft, deadline).await?;
+    let is_in_force = || serving.engine.system().recorded_features() == Some(Features::OWN);
+    if is_in_force() {
+        return Ok(false);
+    }
+    for (id, node) in metrics.membership_config.membership().nodes().filter(|(id, _)| **id != metrics.id) {
+        let answer = probe(member, *id, &node.addr, deadline).await?;
+        if !Features::of(answer.program_feature).covers(Features::OWN.version()) {
+            return Err(refused(format!(
+                "member {id} runs an older version than the leader: upgrade it first"
+            )));
+        }
+    }
+    if record(serving, Features::OWN, deadline.left()).await || is_in_force() {
+        return Ok(true);
+    }
+    Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
 }
 
 /// Records the feature version in force if the replica set has no such record yet. Called before each write, so that no

@@ -51,6 +51,7 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
         StorageError::EncryptedFs(error) => of_encrypted_fs(error),
         StorageError::Keystore(error) => return of_keystore(error),
         StorageError::RolledBack { .. } => HelpCode::WentBack,
+        StorageError::DamagedFile { .. } => HelpCode::DatabaseDamaged,
         StorageError::DiskFull(_) => HelpCode::DiskReserve,
         StorageError::Feature { .. } => HelpCode::NewerVersion,
         StorageError::Document(_)

@@ -4,7 +4,8 @@
 //! - `transport` carries Raft's messages between members, and `peer_calls` makes the other calls to peers.
 //! - `propose` adds commands to the log and waits for their results. `sequencers` orders the writes of each database.
 //! - `leadership` and `read_index` confirm that this member is still the leader, for linearizable reads.
-//! - `transfer` changes the leader, and `membership` adds, promotes and removes members.
+//! - `transfer` changes the leader, `membership` adds, promotes and removes members, and `addresses` moves them.
+//! - `founding` keeps this member apart from a second replica set with the same id.
 //! - `set_time` keeps the time that a majority agrees on, and `confirmation` when a majority last confirmed a leader.
 //! - `system_records` writes the replica set's own records, such as settings and users.
 //! - `trust` decides which peers may send and receive data.
@@ -15,6 +16,7 @@
 //!
 //! Invariant: nothing in this crate depends on the commands of clients, or on the customer key.
 
+pub mod addresses;
 mod channels;
 mod commit;
 mod condition;
@@ -23,6 +25,7 @@ mod early_election;
 mod error;
 mod failed_validation;
 mod feature;
+mod founding;
 mod freshness;
 mod gate;
 pub mod help;
@@ -61,7 +64,8 @@ mod validation_warnings;
 pub use condition::{Concern, Condition, MemberState, NotServing};
 pub use early_election::elect_early;
 pub use error::{LeaderHint, ServiceError, Uncertainty, interrupted};
-pub use feature::{raise_features, require};
+pub use feature::{finish_upgrade, raise_features, require};
+pub use founding::{Expulsion, new_founding, recovered_founding};
 pub use freshness::Freshness;
 pub use gate::{Gate, GivenUp, Permit, QUEUE_REFUSED, blocking, overloaded, queue_refused};
 pub use joint_membership::complete_joint_membership;

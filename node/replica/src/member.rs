@@ -14,7 +14,7 @@ use coffer_keyring::{ClusterId, MemberId};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::wire;
-use coffer_storage::{Clock, FEATURE, LogStore};
+use coffer_storage::{Clock, Features, LogStore, Replacement};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -22,6 +22,7 @@ use tonic::transport::Channel;
 
 use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
+use crate::founding::Foundings;
 use crate::freshness::Freshness;
 use crate::limits::Limits;
 use crate::pause_points::{MemberPausePoints, PausePoints};
@@ -57,6 +58,9 @@ pub struct Member {
     freshness: Freshness,
     stream_ended: Notify,
     trust: Arc<PeerTrust>,
+    foundings: Foundings,
+    /// `Some` while this starting member waits for a copy that replaces its damaged databases.
+    replacement: Mutex<Option<Arc<Replacement>>>,
 }
 
 impl Member {
@@ -95,6 +99,8 @@ impl Member {
             peer_channels: PeerChannels::default(),
             freshness: Freshness::default(),
             stream_ended: Notify::new(),
+            foundings: Foundings::default(),
+            replacement: Mutex::default(),
         })
     }
 
@@ -233,6 +239,24 @@ impl Member {
         self.peer_channels.get(self.trust.dial(peer, Showing::VerifiedKey), peer, self.dialled(peer, address))
     }
 
+    pub(crate) fn foundings(&self) -> &Foundings {
+        &self.foundings
+    }
+
+    /// The receiver of the copy that this member has requested, if it is waiting for one.
+    pub(crate) fn replacement(&self) -> Option<Arc<Replacement>> {
+        self.replacement.lock().clone()
+    }
+
+    pub(crate) fn set_replacement(&self, replacement: Option<Arc<Replacement>>) {
+        *self.replacement.lock() = replacement;
+    }
+
+    /// The features that this member lets come into force: those of its program, unless it holds an earlier release.
+    pub fn offered_features(&self) -> Features {
+        self.log().map_or(Features::OWN, |log| log.peer_memory().own_features())
+    }
+
     /// Tracks how far this member's data is behind the leader's.
     pub fn freshness(&self) -> &Freshness {
         &self.freshness
@@ -259,7 +283,7 @@ impl Member {
             incarnation: self.incarnation(),
             vote: vote.as_ref().map(wire::vote_to_pb),
             flushed: None,
-            feature: FEATURE,
+            feature: self.offered_features().version(),
         }
     }
 
@@ -337,6 +361,8 @@ impl Member {
     /// # Panics
     /// If it is called twice.
     pub fn set_log(&self, log: LogStore) {
+        // The founding comes first, so that no peer of another founding gets an answer from this member's records.
+        self.foundings.load(&log);
         if self.log.set(log).is_err() {
             unreachable!("the boot opens the log once");
         }
@@ -437,21 +463,20 @@ pub enum PeerRecord {
     },
 }
 
-impl From<PeerRecord> for pb::RecallResponse {
+impl From<PeerRecord> for pb::recall_response::Answer {
     fn from(record: PeerRecord) -> Self {
-        use pb::recall_response::Answer;
-        let answer = match record {
-            PeerRecord::NeverSeen { has_cluster } => Answer::NeverSeen(pb::NeverSeen { has_cluster }),
-            PeerRecord::Remembered(stamp) => Answer::Remembered(stamp),
-            PeerRecord::NotOpen { reason } => Answer::StillSealed(pb::StillSealed { reason }),
-        };
-        Self { answer: Some(answer), feature: FEATURE }
+        match record {
+            PeerRecord::NeverSeen { has_cluster } => Self::NeverSeen(pb::NeverSeen { has_cluster }),
+            PeerRecord::Remembered(stamp) => Self::Remembered(stamp),
+            PeerRecord::NotOpen { reason } => Self::StillSealed(pb::StillSealed { reason }),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use coffer_keyring::{ClusterId, MemberId};
+    use coffer_storage::FEATURE;
 
     use super::*;
 

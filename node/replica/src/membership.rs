@@ -27,7 +27,7 @@ use crate::serving::Serving;
 use crate::submission::write_error;
 use crate::time::Deadline;
 use crate::transfer::{Ineligible, answered_within, answers, hand_over, has_caught_up, wait};
-use crate::transport::{PeerRecordError, ask_peer_record};
+use crate::transport::{PeerAnswer, PeerRecordError, ask_peer_record};
 
 /// How long a change waits for a new member to answer, or for the remaining voters before a removal.
 const HELLO_LIMIT: Duration = Duration::from_secs(2);
@@ -57,12 +57,8 @@ pub async fn add(
             "member {id} was removed from this replica set, and ids can't be reused: choose another id"
         )));
     }
-    // The `Recall` call serves as a probe: only the right member of this replica set accepts it, and the answer
-    // contains that member's feature version.
-    let limit = HELLO_LIMIT.min(deadline.left());
-    let asked = ask_peer_record(member, id, member.dialled(id, &address), limit).await;
-    let (_, feature) = asked.map_err(|error| refused(probe_failure(id, &address, &error)))?;
-    check_version(id, feature)?;
+    let PeerAnswer { feature, program_feature, .. } = probe(member, id, &address, &deadline).await?;
+    check_version(id, program_feature)?;
     verified.await.map_err(|why| refused(format!("member {id} would get no data: {why}")))?;
     // Without this, the learner would count as the oldest version until it reports its own.
     serving.log.peer_memory().note_feature(id, feature);
@@ -161,6 +157,25 @@ pub async fn remove(
     Ok(members_after(&serving.raft, &response))
 }
 
+/// Checks that member `id` answers at `address`, and belongs to no other founding. The `Recall` call serves as the probe: only the right
+/// member of this replica set accepts it, and the answer contains that member's feature version.
+pub(crate) async fn probe(
+    member: &Member,
+    id: u64,
+    address: &str,
+    deadline: &Deadline,
+) -> Result<PeerAnswer, ServiceError> {
+    let asked =
+        ask_peer_record(member, id, member.dialled(id, address), HELLO_LIMIT.min(deadline.left())).await;
+    let answer = asked.map_err(|error| refused(probe_failure(id, address, &error)))?;
+    match answer.other_founding {
+        None => Ok(answer),
+        Some(theirs) => Err(refused(format!(
+            "member {id} at {address} belongs to another replica set with the same id, {theirs}: check its data directory"
+        ))),
+    }
+}
+
 /// The message for an operator when the probe of the new member `id` at `address` has failed with `error`.
 fn probe_failure(id: u64, address: &str, error: &PeerRecordError) -> String {
     match error {
@@ -193,14 +208,17 @@ fn unready(id: u64, is_there: bool) -> String {
     }
 }
 
-fn refused(why: String) -> ServiceError {
+pub(crate) fn refused(why: String) -> ServiceError {
     ServiceError::Membership(why)
 }
 
 /// Confirms this member's leadership, waits until it has applied the first entry of its term, and returns Raft's
 /// metrics. Raft rejects membership changes before that entry, so a newly elected leader would otherwise fail a request
 /// that succeeds a moment later.
-async fn leading(raft: &Raft, deadline: &Deadline) -> Result<RaftMetrics<TypeConfig>, ServiceError> {
+pub(crate) async fn leading(
+    raft: &Raft,
+    deadline: &Deadline,
+) -> Result<RaftMetrics<TypeConfig>, ServiceError> {
     linearize(raft, deadline).await?;
     let metrics = raft.metrics().borrow_watched().clone();
     if metrics.state.is_leader() {
@@ -211,7 +229,7 @@ async fn leading(raft: &Raft, deadline: &Deadline) -> Result<RaftMetrics<TypeCon
 }
 
 /// Checks that `address` is a `host:port` that other members can dial. Wildcard hosts such as `0.0.0.0` are refused.
-fn check_address(address: &str) -> Result<(), Refusal> {
+pub(crate) fn check_address(address: &str) -> Result<(), Refusal> {
     let refuse = |why: &str| {
         Err(Refusal::argument(format!(
             "invalid address: expected host:port, such as 10.0.0.4:27100, but it {why}"
@@ -325,7 +343,7 @@ fn alive_without(metrics: &RaftMetrics<TypeConfig>, id: u64, asked: Instant) -> 
 
 /// Awaits a membership change until the deadline, and converts its errors. A timeout or a stop of Raft gives
 /// `OutcomeUnknown`, because the change may still be committed.
-async fn outcome(
+pub(crate) async fn outcome(
     deadline: &Deadline,
     change: impl Future<
         Output = Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>,
@@ -351,7 +369,7 @@ pub fn members(membership: &Membership) -> Vec<v1::Member> {
 }
 
 /// Lists the members after a change: from Raft's `response`, or from its metrics if the response has no membership.
-fn members_after(raft: &Raft, response: &ClientWriteResponse<TypeConfig>) -> Vec<v1::Member> {
+pub(crate) fn members_after(raft: &Raft, response: &ClientWriteResponse<TypeConfig>) -> Vec<v1::Member> {
     match &response.membership {
         Some(membership) => members(membership),
         None => members(raft.metrics().borrow_watched().membership_config.membership()),

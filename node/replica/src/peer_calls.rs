@@ -56,7 +56,7 @@ impl PeerCall {
         let address = address(member, to)?;
         let kept = member.peer_channel(to, &address).map_err(PeerCallError::Address)?;
         let sealed = stub(new_channel(member, to, &address, Showing::Certificate)?);
-        Ok(Self { stub: stub(kept), sealed, route: Route::new(member.identity(), to), limit })
+        Ok(Self { stub: stub(kept), sealed, route: member.route(to), limit })
     }
 
     /// Notifies the peer, even a sealed one, that the customer key is disabled or being deleted.
@@ -219,7 +219,7 @@ pub async fn call_peer<Q, T, F: Future<Output = Result<Response<T>, Status>>>(
     send: impl FnOnce(Channel, Request<Q>) -> F,
 ) -> Result<T, PeerCallError> {
     let channel = member.peer_channel(to, &address(member, to)?).map_err(PeerCallError::Address)?;
-    within(limit, send(channel, Route::new(member.identity(), to).request(message))).await
+    within(limit, send(channel, member.route(to).request(message))).await
 }
 
 /// Like [`call_peer`], but also reaches a sealed peer. The new connection checks only the peer's certificate, so the
@@ -235,7 +235,7 @@ pub async fn call_sealed_peer<Q, T, F: Future<Output = Result<Response<T>, Statu
     send: impl FnOnce(Channel, Request<Q>) -> F,
 ) -> Result<T, PeerCallError> {
     let channel = new_channel(member, to, &address(member, to)?, Showing::Certificate)?;
-    within(limit, send(channel, Route::new(member.identity(), to).request(message))).await
+    within(limit, send(channel, member.route(to).request(message))).await
 }
 
 /// Sends this member's signed statement of the peer keys that it knows to member `to` at `address`, and returns that
@@ -251,7 +251,7 @@ pub async fn introduce(
     introduction: pb::Introduction,
 ) -> Result<pb::Introduction, PeerCallError> {
     let mut stub = stub(new_channel(member, to, address, Showing::AnyKey)?);
-    within(limit, stub.introduce(Route::new(member.identity(), to).request(introduction))).await
+    within(limit, stub.introduce(member.route(to).request(introduction))).await
 }
 
 /// Creates a client of the `Members` service with the service's size limits.

@@ -69,6 +69,8 @@ pub enum Command {
     InitConfig(InitConfigArgs),
     /// Restores a backup into the empty data directory of a member of a new replica set.
     Restore(Box<RestoreArgs>),
+    /// Shows how far a stopped member's data is, and makes that member the only one of its replica set if the others are lost.
+    Recover(RecoverArgs),
     /// Lists, reads, verifies or expires the backups in a store, without a replica set.
     #[command(subcommand)]
     Backup(Box<BackupCommand>),
@@ -82,6 +84,23 @@ pub enum Command {
         /// The directory; it is created if it doesn't exist.
         directory: PathBuf,
     },
+}
+
+/// The survivor of a replica set that has lost its majority.
+#[derive(Debug, ClapArgs)]
+pub struct RecoverArgs {
+    /// The survivor.
+    #[command(flatten)]
+    pub member: MemberArgs,
+    /// The data directory of another member, to show how far that one is too; may be given many times.
+    #[arg(long, value_name = "DIR")]
+    pub compare: Vec<PathBuf>,
+    /// Makes the survivor the only member. The other members can never rejoin.
+    #[arg(long)]
+    pub make_new_set: bool,
+    /// Ignores the backups, whose log is otherwise used if it is further than the survivor's.
+    #[arg(long)]
+    pub without_backups: bool,
 }
 
 /// The parameters of a new replica set.

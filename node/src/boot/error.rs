@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use coffer_keyring::{ClusterId, FileError, KeystoreError, MemberId};
 use coffer_proto::help::HelpCode;
-use coffer_replica::help;
+use coffer_replica::{Expulsion, help};
 use coffer_storage::StorageError;
 
 use crate::exit::Exit;
@@ -95,6 +95,31 @@ pub enum BootError {
         /// The expected directory of the log.
         path: PathBuf,
     },
+    /// The data directory belongs to no replica set, although it should.
+    #[error(
+        "{} has no data, and {why}: mount the member's volume. If the data is lost, replace the member by one with a new id \
+         (`coffer member replace`)", path.display()
+    )]
+    Empty {
+        /// The data directory.
+        path: PathBuf,
+        /// Why the directory should have data.
+        why: String,
+    },
+    /// A peer has shown that this member must not take part in the replica set.
+    #[error(transparent)]
+    Expelled(#[from] Expulsion),
+    /// A database is damaged. The process starts again, and repairs it then.
+    #[error("{0}; restarting to repair the damage from another member")]
+    NeedsRepair(StorageError),
+    /// A database is damaged, and no peer has supplied a copy.
+    #[error("{error}; no other member has supplied a healthy copy ({why})")]
+    Unrepaired {
+        /// Why the databases don't open.
+        error: StorageError,
+        /// The failure of each peer.
+        why: String,
+    },
     /// The data directory for a restore is not empty.
     #[error("{} exists, and a restore never overwrites: use an empty data directory", path.display())]
     NotEmpty {
@@ -142,11 +167,14 @@ impl BootError {
             | Self::KeystoreGone { .. } => Exit::Foreign,
             Self::Keystore(error) => keystore_exit(error),
             Self::Provider(_) | Self::NoKey(_) | Self::Tls(_) => Exit::Config,
-            Self::RolledBack(_) | Self::LogGone { .. } => Exit::RolledBack,
+            Self::RolledBack(_) | Self::LogGone { .. } | Self::Empty { .. } => Exit::RolledBack,
+            Self::Expelled(expulsion) => Exit::of_expulsion(expulsion),
             Self::Storage(StorageError::Keystore(error)) => keystore_exit(error),
             // Some files in the directory are older than others. That has the same remedy as a failed rollback check.
             Self::Storage(StorageError::RolledBack { .. }) => Exit::RolledBack,
-            Self::Storage(_) | Self::Raft(_) => Exit::Storage,
+            Self::Storage(_) | Self::Raft(_) | Self::NeedsRepair(_) | Self::Unrepaired { .. } => {
+                Exit::Storage
+            }
             Self::Internal(_) => Exit::Internal,
         }
     }
@@ -159,12 +187,15 @@ impl BootError {
             Self::KeystoreGone { .. } => Some(HelpCode::KeystoreUnusable),
             Self::Restore(_) => Some(HelpCode::RestoreIncomplete),
             Self::Storage(error) => help::of_storage(error),
+            Self::Expelled(expulsion) => Some(expulsion.help_code()),
+            Self::NeedsRepair(_) | Self::Unrepaired { .. } => Some(HelpCode::DatabaseDamaged),
             Self::Bind { .. }
             | Self::Directory { .. }
             | Self::Locked { .. }
             | Self::Identity { .. }
             | Self::OtherCluster { .. }
             | Self::OtherMember { .. }
+            | Self::Empty { .. }
             | Self::NotEmpty { .. }
             | Self::Provider(_)
             | Self::NoKey(_)

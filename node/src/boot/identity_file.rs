@@ -69,6 +69,14 @@ impl IdentityFile {
         Ok(true)
     }
 
+    /// The member that the file names; `None` if there is no file.
+    ///
+    /// # Errors
+    /// The file is invalid, or can't be read.
+    pub(crate) fn member(&self) -> Result<Option<MemberId>, BootError> {
+        Ok(self.read()?.map(|identity| identity.member_id))
+    }
+
     /// Writes the file durably and atomically, so that a crash leaves either the complete file or none.
     ///
     /// # Errors

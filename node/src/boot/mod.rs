@@ -7,7 +7,7 @@
 //! | 3 | set up logging, panic handling and process limits | `program` |
 //! | 4 | bind the ports | [`Ports`] |
 //! | 5 | create and lock the data directory | [`DataDir`] |
-//! | 6 | check that the directory belongs to this member | [`IdentityFile`] |
+//! | 6 | check that the directory belongs to this member, or may be empty | [`IdentityFile`], `empty_directory` |
 //! | 7 | start to answer the calls that need no data, such as status and health | `server` |
 //! | 8, 9 | confirm and probe the keystore's customer key, then unwrap or create the master key | [`Unseal`] |
 //! | | encrypt or decrypt all data, if the leader has ordered that | `form` |
@@ -15,7 +15,7 @@
 //! | 11 | open the Raft log, after which the rollback checks of peers are answered | `LogStore` |
 //! | 12 | run the rollback check, and compare restore origins with the peers | [`Peers`], `origin` |
 //! | 13 | increment the incarnation, and load the keys that authenticate members | `Keyring`, `PeerTrust` |
-//! | 14 | recover the databases | `Engine` |
+//! | 14 | replace damaged databases by a peer's copy, and recover the databases | `repair`, `Engine` |
 //! | 15, 16 | build Raft, start it, and give the services access to it | `raft` |
 //! | 17 | initialize the replica set, if it is new | `raft` |
 //!
@@ -28,6 +28,7 @@
 mod confirm;
 mod data_dir;
 mod election_clock;
+mod empty_directory;
 mod error;
 mod form;
 mod identity_file;
@@ -35,6 +36,7 @@ mod origin;
 mod peers;
 mod ports;
 mod raft;
+mod repair;
 mod rollback_check;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod rollback_simulation;
@@ -48,7 +50,7 @@ use coffer_keyring::{Keyring, KeystoreError, SealedKeystore};
 use coffer_keys::Keys;
 use coffer_keys::cmk::{KmsStatus, Unsealing, warn_of_local};
 use coffer_keys::rotation::{Rotator, may_turn_off};
-use coffer_replica::{Concern, MemberIdentity, MemberState, has_cluster};
+use coffer_replica::{MemberIdentity, MemberState, has_cluster};
 use coffer_storage::raft::Raft;
 use coffer_storage::{
     Checkpointer, CheckpointerHandle, Engine, LogStore, StorageOptions, remove_clear_copies,
@@ -60,6 +62,7 @@ use unseal::{Unseal, Unsealed, adopt_cached};
 use crate::config::{Config, Size};
 
 pub(crate) use data_dir::DataDir;
+pub(crate) use empty_directory::{check_may_be_empty, write_marker};
 pub use error::BootError;
 pub(crate) use identity_file::IdentityFile;
 pub(crate) use origin::Origin;
@@ -72,6 +75,8 @@ pub(crate) struct Running {
     pub(crate) engine: Arc<Engine>,
     pub(crate) log: LogStore,
     pub(crate) checkpointer: CheckpointerHandle,
+    /// Why damaged databases were not repaired at this start.
+    pub(crate) repair_failure: Option<String>,
 }
 
 /// Runs steps 10 to 17 of the boot with the `keyring` from [`open_keyring`], after carrying out the change of
@@ -116,10 +121,13 @@ pub(crate) async fn bring_up(
         let keyring = keyring.clone();
         blocking(move || LogStore::open(&options, &keyring)).await??
     };
-    keys.member.set_log(log.clone());
-    check_address(keys, &log);
-    // Step 12.
+    config.cluster.held_features().into_iter().for_each(|features| log.peer_memory().hold(features));
     let started = has_cluster(&log);
+    if !started {
+        check_may_be_empty(config)?;
+    }
+    keys.member.set_log(log.clone());
+    // Step 12.
     let mut peers = Peers::new(
         keys.member.clone(),
         &log,
@@ -144,12 +152,7 @@ pub(crate) async fn bring_up(
         blocking(move || trust.start(&keyring, &log)).await??;
     }
     // Step 14.
-    keys.enter(MemberState::Recovering, "replaying the log");
-    let engine = {
-        let keyring = keyring.clone();
-        let log = log.clone();
-        blocking(move || Engine::recover(&options, &keyring, &log)).await??
-    };
+    let (engine, repair_failure) = repair::recover_databases(keys, &options, &keyring, &log).await?;
     // This must precede the checkpointer, which could otherwise purge entries that backups have not shipped yet.
     coffer_backup::hold_log(&engine, &(&config.backup).into());
     // Steps 15 and 16.
@@ -158,30 +161,13 @@ pub(crate) async fn bring_up(
     let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
     // Step 17.
     if starts_set {
-        raft::start_set(&raft, &config.cluster).await?;
+        raft::start_set(&keys.member, &raft, &log, &config.cluster).await?;
     }
-    Ok(Running { raft, engine, log, checkpointer })
+    Ok(Running { raft, engine, log, checkpointer, repair_failure })
 }
 
 /// The warning that a member with encryption off logs at its start and shows in its status.
 const OFF: &str = "encryption is off: all data is written unencrypted";
-
-/// Raises a concern in the member's status if its configured address differs from its address in the stored membership.
-/// Peers dial the stored address, so they can't reach a member that has moved until the membership is updated.
-fn check_address(keys: &Keys, log: &LogStore) {
-    let identity = keys.member.identity();
-    let stored = log.known_membership();
-    let known = stored.as_ref().and_then(|stored| stored.membership().get_node(&identity.member_id.0));
-    if let Some(node) = known.filter(|node| node.addr != identity.address) {
-        keys.member.concern(
-            Concern::Address,
-            Some(format!(
-                "the replica set knows this member's address as {}, but it is configured as {}",
-                node.addr, identity.address
-            )),
-        );
-    }
-}
 
 /// Whether this member is the one that initializes a new replica set: the configured member with the lowest id.
 fn is_first(config: &Config) -> bool {

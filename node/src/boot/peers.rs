@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::PeerStamp;
-use coffer_replica::transport::ask_peer_record;
+use coffer_replica::transport::{PeerAnswer, ask_peer_record};
 use coffer_replica::{Member, MemberState};
 use coffer_storage::raft::wire;
 use coffer_storage::{FEATURE, LogStore};
@@ -50,7 +50,7 @@ impl Peers {
         let own_id = member.identity().member_id.0;
         let mut addresses = voters(log);
         if addresses.is_empty() {
-            addresses = cluster.members.iter().map(|member| (member.id, member.address.clone())).collect();
+            addresses = cluster.addresses();
         }
         addresses.remove(&own_id);
         let own = PeerStamp {
@@ -120,11 +120,15 @@ impl Peers {
         });
         for (peer, answer) in join_all(asked).await {
             match answer {
-                Ok((answer, feature)) => {
+                // A peer of another founding knows nothing of this member. One of the two stops.
+                Ok(PeerAnswer { other_founding: Some(theirs), .. }) => {
+                    self.member.meet_founding(peer, theirs)
+                }
+                Ok(PeerAnswer { record, feature, .. }) => {
                     // Record the peer's feature version, so that the first leader of a new replica set knows which
                     // features all members support before it proposes its first command.
                     self.log.peer_memory().note_feature(peer, feature);
-                    self.rule.heard(peer, &answer)?;
+                    self.rule.heard(peer, &record)?;
                 }
                 Err(error) => tracing::debug!(peer, %error, "a peer did not answer the rollback check"),
             }

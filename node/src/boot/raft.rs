@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use coffer_keyring::Keyring;
-use coffer_replica::{Member, RaftTimes, Serving, elect_early, raft_options, set_up_raft};
+use coffer_proto::founding::Founding;
+use coffer_replica::{Member, RaftTimes, Serving, elect_early, new_founding, raft_options, set_up_raft};
 use coffer_storage::raft::Raft;
-use coffer_storage::{Engine, LogStore};
+use coffer_storage::{Engine, Feature, Features, LogStore};
 
 use super::BootError;
 use super::election_clock::ElectionClock;
@@ -66,9 +67,22 @@ pub(crate) fn run(
 /// to a replica set.
 ///
 /// # Errors
-/// Raft has stopped.
-pub(crate) async fn start_set(raft: &Raft, cluster: &ClusterSection) -> Result<(), BootError> {
-    let members = cluster.members.iter().map(|member| (member.id, member.address.clone())).collect();
+/// The log has failed, or Raft has stopped.
+pub(crate) async fn start_set(
+    member: &Member,
+    raft: &Raft,
+    log: &LogStore,
+    cluster: &ClusterSection,
+) -> Result<(), BootError> {
+    let members = cluster.addresses();
+    let mut peers = members.keys().filter(|id| **id != cluster.member_id);
+    let all_know_foundings = member.offered_features().has(Feature::Foundings)
+        && peers.all(|id| Features::of(log.peer_memory().feature(*id)).has(Feature::Foundings));
+    let founding = if all_know_foundings { new_founding(member.now_ms()) } else { Founding::default() };
+    // A leader can have called since Raft was started.
+    if member.founding().is_some() || member.join_founding(founding)? != founding {
+        return Ok(());
+    }
     coffer_replica::start_set(raft, members).await.map_err(|error| BootError::Raft(error.to_string()))
 }
 

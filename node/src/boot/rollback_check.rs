@@ -50,10 +50,9 @@ pub(crate) enum RollbackVerdict {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "member {peer} remembers a later state of this member than its data directory has: {what}. {} This \
-     member can't start, because it could vote twice and lose acknowledged writes. Remove it from the \
-     replica set (`coffer member remove`) and add it under a new id with an empty directory (`coffer \
-     member add`)",
-    if *.empty { "The directory is empty: it was lost or replaced." }
+     member can't start, because it could vote twice and lose acknowledged writes. Replace it by a \
+     member with a new id and an empty directory (`coffer member replace`). If no majority is left, see `cofferd recover`",
+    if *.empty { "The directory is empty: mount the member's volume, unless that is lost." }
     else { "The directory was restored from an older copy, or lost synced writes." }
 )]
 pub struct RolledBack {
@@ -78,7 +77,7 @@ impl RollbackCheck {
     /// The peer remembers a later state of this member than the data directory has.
     pub(crate) fn heard(&mut self, peer: u64, answer: &Answer) -> Result<(), RolledBack> {
         let heard = match answer {
-            Answer::StillSealed(_) => return Ok(()),
+            Answer::StillSealed(_) | Answer::OtherFounding(_) => return Ok(()),
             Answer::NeverSeen(never) => Heard::NeverSeen { has_cluster: never.has_cluster },
             Answer::Remembered(stamp) => {
                 // Planted: the member trusts its directory, whatever a peer remembers.

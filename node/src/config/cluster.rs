@@ -1,8 +1,10 @@
 //! `[cluster]`: which replica set this is, and which member of it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use coffer_keyring::{ClusterId, MemberId};
+use coffer_storage::Features;
 use serde::{Deserialize, Serialize};
 
 use super::problems::Problems;
@@ -14,7 +16,7 @@ const MAX_MEMBERS: usize = 15;
 const MAX_ROUTES: usize = 1024;
 
 /// Which replica set this is, and which member of it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterSection {
     /// A UUID, the same for all members; it is part of every encryption context. `cofferd init-config` makes one.
@@ -28,6 +30,30 @@ pub struct ClusterSection {
     /// Where this member reaches a peer, by its id, where that is not the address that the replica set knows.
     #[serde(with = "by_id")]
     pub routes: BTreeMap<u64, String>,
+    /// Whether the addresses in `members` replace those that the replica set has stored.
+    pub moved: bool,
+    /// Whether this member may found a new replica set if its data directory is empty.
+    pub may_found: bool,
+    /// A directory outside the data volume, in which the member notes that it has data; empty: none.
+    pub marker_dir: PathBuf,
+    /// The release that stays in force after an upgrade, such as 0.3.0; empty: none.
+    pub hold_release: String,
+}
+
+impl Default for ClusterSection {
+    fn default() -> Self {
+        Self {
+            id: String::new(),
+            name: String::new(),
+            member_id: 0,
+            members: Vec::new(),
+            routes: BTreeMap::new(),
+            moved: false,
+            may_found: true,
+            marker_dir: PathBuf::new(),
+            hold_release: String::new(),
+        }
+    }
 }
 
 /// A member and its address.
@@ -54,6 +80,23 @@ impl ClusterSection {
     /// Where this member is reached, if it is one of the first start.
     pub fn own_address(&self) -> Option<&str> {
         self.members.iter().find(|member| member.id == self.member_id).map(|member| member.address.as_str())
+    }
+
+    /// The addresses in `members`, by id.
+    pub fn addresses(&self) -> BTreeMap<u64, String> {
+        self.members.iter().map(|member| (member.id, member.address.clone())).collect()
+    }
+
+    /// The addresses, by id, that this member dials instead of the stored ones: `routes`, and after a move also `members`.
+    pub fn routes(&self) -> BTreeMap<u64, String> {
+        let mut routes = if self.moved { self.addresses() } else { BTreeMap::new() };
+        routes.extend(self.routes.clone());
+        routes
+    }
+
+    /// The features of `hold_release`; `None` if no release is held.
+    pub fn held_features(&self) -> Option<Features> {
+        Features::HOLDABLE.into_iter().find(|features| features.release() == self.hold_release)
     }
 
     /// Notes what is wrong.
@@ -95,6 +138,11 @@ impl ClusterSection {
             }
         }
         self.check_routes(problems);
+        problems.unless(
+            self.hold_release.is_empty() || self.held_features().is_some(),
+            "cluster.hold_release",
+            format_args!("use one of {}", Features::HOLDABLE.map(Features::release).join(", ")),
+        );
     }
 
     fn check_routes(&self, problems: &mut Problems) {

@@ -8,7 +8,7 @@ use coffer_commands::monitor;
 use coffer_keys::{audit, inventory, rotation, settings};
 use coffer_proto::help::HelpCode;
 use coffer_replica::help::hint;
-use coffer_replica::{HandOverError, Ineligible, MemberState, hand_over, raft_failed};
+use coffer_replica::{Expulsion, HandOverError, Ineligible, MemberState, hand_over, raft_failed};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
@@ -18,7 +18,7 @@ use crate::announce::{announce_stopping, report_leadership};
 use crate::boot::Running;
 use crate::concerns::monitor_set;
 use crate::exit::Exit;
-use crate::vitals::{self, ClockFile};
+use crate::vitals::{self, ClockFile, NeedsRepair};
 use crate::{capacity, leader};
 
 /// How long a member whose access was revoked looks for a successor. An available one takes over within milliseconds;
@@ -34,6 +34,10 @@ enum End {
     Asked,
     /// Encryption is being turned on or off, which only the next start can carry out.
     Restart,
+    /// A database is damaged, which only the next start can repair.
+    Repair,
+    /// A peer has shown that this member must not take part in the replica set.
+    Expelled(Expulsion),
     /// A locked tenant's key is still in memory, and only the end of the process removes the key.
     KeyLingers(String),
     /// Access to the customer key was revoked.
@@ -53,7 +57,8 @@ pub(super) async fn serve(
 ) -> Ended {
     // The rest of `started`, with the lock of the data directory, lives until this function returns.
     let StartedMember { config, ref host, ref rotator, ref backups, mut server, .. } = started;
-    let Running { raft, engine, log, checkpointer } = running;
+    let Running { raft, engine, log, checkpointer, repair_failure } = running;
+    let has_tried_repair = repair_failure.is_some();
     let keys = &rotator.keys;
     let member = &rotator.member;
     let commands = &backups.commands;
@@ -61,20 +66,23 @@ pub(super) async fn serve(
     tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
     let mut own_tasks = JoinSet::new();
     if let Ok(serving) = member.serving() {
-        own_tasks.spawn(vitals::watch(keys.clone(), serving, ClockFile::in_dir(&config.storage.data_dir)));
+        let clock_file = ClockFile::in_dir(&config.storage.data_dir);
+        own_tasks.spawn(vitals::watch(keys.clone(), serving, clock_file, repair_failure));
     }
     let end = tokio::select! {
-        never = monitor_set(member, &config.cluster) => match never {},
+        never = monitor_set(member, config) => match never {},
         never = report_leadership(&raft) => match never {},
         never = capacity::watch(keys) => match never {},
         never = rotation::complete_rotations(rotator) => match never {},
-        never = leader::lead(commands, rotator, backups, &config.storage, config.health.policy()) => match never {},
+        never = leader::lead(commands, rotator, backups, config) => match never {},
         never = monitor::work(&commands.monitor) => match never {},
         never = coffer_commands::tenants::end_work_of_locked(commands) => match never {},
         never = coffer_keys::tenants::keep_healthy(keys, config.storage.scrub_policy()) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stop_requested(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,
+        Some(Ok(NeedsRepair)) = own_tasks.join_next() => End::Repair,
+        expulsion = member.expelled() => End::Expelled(expulsion),
         reason = revocation => End::Revoked(reason),
         reason = coffer_keys::tenants::supervise(keys, config.health.policy()) => End::KeyLingers(reason),
         reason = log_failed(log.failed()) => End::Failed(format!("the Raft log: {reason}")),
@@ -84,6 +92,11 @@ pub(super) async fn serve(
     own_tasks.abort_all();
     let exit = match &end {
         End::Asked | End::Restart => Exit::Stopped,
+        End::Repair => Exit::Storage,
+        End::Expelled(expulsion) => {
+            tracing::error!(reason = %expulsion, help = hint(Some(expulsion.help_code())), "this member shuts down");
+            Exit::of_expulsion(expulsion)
+        }
         End::KeyLingers(reason) => {
             tracing::error!(%reason, help = hint(Some(HelpCode::TenantStuck)), "this member restarts");
             // The restart closes nothing first: whatever holds the key, such as a disk that hangs, would hold up the closing too.
@@ -101,21 +114,35 @@ pub(super) async fn serve(
             Exit::Storage
         }
     };
-    let restart = matches!(end, End::Restart);
-    host.process.end_after(config.stop.longest(), exit, restart);
-    let reason = match end {
-        End::Failed(reason) | End::KeyLingers(reason) => {
-            // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.
-            keys.enter(MemberState::Stopping, reason);
-            member.drain();
-            drain(server, Instant::now() + FAILED_DRAIN).await;
-            keys.audit.close(AUDIT_CLOSE).await;
-            return Ended::now(exit, config);
+    let restart = match end {
+        End::Restart | End::Repair => true,
+        // Damage that has stopped the log needs no supervisor either, unless a repair has just failed.
+        End::Failed(_) => {
+            let record = engine.databases().damage_record();
+            !has_tried_repair
+                && !member.peers().is_empty()
+                && !record.damaged().is_empty()
+                && record.is_saved()
         }
+        End::Asked | End::Expelled(_) | End::KeyLingers(_) | End::Revoked(_) => false,
+    };
+    host.process.end_after(config.stop.longest(), exit, restart);
+    let is_abrupt = matches!(end, End::Failed(_) | End::KeyLingers(_) | End::Expelled(_));
+    let reason = match end {
         End::Asked => "stopping on request".to_owned(),
         End::Restart => "restarting to rebuild the data".to_owned(),
-        End::Revoked(reason) => reason,
+        End::Repair => "restarting to repair a damaged database".to_owned(),
+        End::Expelled(expulsion) => expulsion.to_string(),
+        End::Failed(reason) | End::KeyLingers(reason) | End::Revoked(reason) => reason,
     };
+    if is_abrupt {
+        // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.
+        keys.enter(MemberState::Stopping, reason);
+        member.drain();
+        drain(server, Instant::now() + FAILED_DRAIN).await;
+        keys.audit.close(AUDIT_CLOSE).await;
+        return Ended { restart, ..Ended::now(exit, config) };
+    }
     // First transfer leadership, while this member still answers its peers. This is part of the drain time: calls
     // continue meanwhile, and the minute from revocation to shutdown has no time for both.
     let drained = Instant::now() + config.stop.drain_timeout.0;

@@ -54,6 +54,11 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
     let reloads = hangups().map_err(|error| BootError::Internal(error.to_string()))?;
     // Step 4.
     let ports = Ports::bind(config).await?;
+    // Nothing may be written into the mount point of a missing volume, so this part of step 6 comes first.
+    if IdentityFile::new(&config.storage.data_dir).member()?.is_none() && !config.storage.keystore().exists()
+    {
+        boot::check_may_be_empty(config)?;
+    }
     // Step 5.
     let data_dir = DataDir::open(&config.storage.data_dir)?;
     // Step 6.
@@ -105,9 +110,8 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
     let commands =
         Context::new(Access::new(keys.clone(), host.access.clone()), config.set_names()).monitored(options);
     let backups = Backups::new(commands.clone(), (&config.backup).into(), origin);
-    member
-        .set_configured(config.cluster.members.iter().map(|peer| (peer.id, peer.address.clone())).collect());
-    member.set_routes(config.cluster.routes.clone());
+    member.set_configured(config.cluster.addresses());
+    member.set_routes(config.cluster.routes());
     if let (Some(listener), Some(handle)) = (ports.metrics, metrics::start()) {
         tokio::spawn(metrics::serve(keys.clone(), listener, handle));
     }
@@ -156,6 +160,7 @@ impl StartedMember<'_> {
                 booted.map_err(EarlyEnd::Failed)
             }
             reason = &mut revocation => Err(EarlyEnd::Revoked(reason)),
+            expulsion = rotator.member.expelled() => Err(EarlyEnd::Failed(expulsion.into())),
             () = stop_requested(&mut stop) => Err(EarlyEnd::Asked),
         };
         match booted {
@@ -167,6 +172,7 @@ impl StartedMember<'_> {
     /// Stops a member that doesn't serve yet, and so has no leadership to transfer and no databases to close.
     async fn stop_early(self, end: EarlyEnd) -> Ended {
         let keys = &self.rotator.keys;
+        let restart = matches!(end, EarlyEnd::Failed(BootError::NeedsRepair(_)));
         let (exit, reason) = match end {
             EarlyEnd::Asked => (Exit::Stopped, "stopping on request".to_owned()),
             EarlyEnd::Revoked(reason) => {
@@ -184,7 +190,7 @@ impl StartedMember<'_> {
         keys.member.drain();
         drain(self.server, Instant::now() + self.config.stop.drain_timeout.0).await;
         keys.audit.close(AUDIT_CLOSE).await;
-        Ended::now(exit, self.config)
+        Ended { restart, ..Ended::now(exit, self.config) }
     }
 }
 

@@ -1,8 +1,9 @@
-//! `cofferd restore` and `cofferd backup`: what can be done with a store when no member runs.
+//! `cofferd restore`, `cofferd recover` and `cofferd backup`: what can be done with a store or a data directory when no member runs.
 
 mod inspect;
 mod keys;
 mod source;
+mod survivor;
 mod tenants;
 mod whole_set;
 
@@ -13,7 +14,7 @@ use coffer_backup::BackupError;
 use coffer_replica::help::hint;
 use coffer_storage::StorageError;
 
-use crate::args::{BackupCommand, RestoreArgs};
+use crate::args::{BackupCommand, RecoverArgs, RestoreArgs};
 use crate::boot::BootError;
 use crate::config::ConfigError;
 use crate::exit::Exit;
@@ -30,6 +31,8 @@ enum RestoreError {
     Boot(#[from] BootError),
     #[error(transparent)]
     Backup(#[from] BackupError),
+    #[error("the customer key has not unsealed the data directory: {reason}")]
+    Sealed { reason: String, is_denied: bool },
     #[error("can't write the output: {0}")]
     Output(#[from] io::Error),
 }
@@ -62,6 +65,8 @@ impl RestoreError {
             | Self::Config(_)
             | Self::Backup(BackupError::Archive(ArchiveError::Refused(_))) => Exit::Config,
             Self::Boot(error) => error.exit(),
+            Self::Sealed { is_denied: true, .. } => Exit::Revoked,
+            Self::Sealed { is_denied: false, .. } => Exit::Backup,
             Self::Backup(BackupError::Archive(ArchiveError::Kms { source, .. }))
                 if source.class == Denied =>
             {
@@ -79,6 +84,11 @@ impl RestoreError {
 /// Runs `cofferd restore`.
 pub(crate) fn restore(args: &RestoreArgs) -> Exit {
     run(|| whole_set::restore(args))
+}
+
+/// Runs `cofferd recover`.
+pub(crate) fn recover(args: &RecoverArgs) -> Exit {
+    run(|| survivor::recover(args))
 }
 
 /// Runs `cofferd backup`.

@@ -126,6 +126,13 @@ impl TestMember {
         handle.join().ok().flatten()
     }
 
+    /// Waits until the member has ended by itself, and returns its exit status. A member in a test ends where `cofferd` would restart.
+    pub async fn until_ended(&self) -> Exit {
+        let has_ended = || self.thread.lock().as_ref().is_some_and(|thread| thread.handle.is_finished());
+        until("the end of a member", || async { has_ended() }).await;
+        self.kill().expect("the member has ended by itself")
+    }
+
     /// Whether the member has an open alert of this kind, of its own or as the leader.
     pub fn has_alert(&self, kind: &str) -> bool {
         self.keys.alerts.open().iter().any(|alert| alert.kind == kind)

@@ -2,12 +2,16 @@
 //! in a local KMS, and gRPC over loopback.
 
 mod access;
+mod addresses;
 mod alerts;
 mod cancelled;
 mod clocks;
 mod commands;
 mod cursors;
+mod damage;
 mod flow;
+mod foundings;
+mod held_release;
 mod key_work;
 mod leadership;
 mod member;

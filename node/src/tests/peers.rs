@@ -4,7 +4,7 @@ use coffer_keyring::{ClusterId, MemberId};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::internal::v1::recall_response::Answer;
-use coffer_replica::transport::{Route, ask_peer_record};
+use coffer_replica::transport::{PeerAnswer, Route, ask_peer_record};
 use coffer_replica::{Member, MemberIdentity};
 use coffer_storage::FEATURE;
 use coffer_storage::Features;
@@ -56,7 +56,10 @@ async fn calls_of_another_set_or_for_another_member_are_refused_before_anything_
     let refused = client.vote(Request::new(vote)).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     // A vote for another member.
-    let refused = client.vote(Route::new(&identity(&set.cluster, 8), 1).request(vote)).await.unwrap_err();
+    let refused = client
+        .vote(Route::new(&identity(&set.cluster, 8), 1).of_founding(member.member.founding()).request(vote))
+        .await
+        .unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
     assert_eq!(member.term(), term, "no refused call moved the term");
     set.stop().await;
@@ -69,7 +72,9 @@ async fn a_broken_append_ends_its_stream_after_the_answers_before_it() {
     let mut client = raft_client(&member.address);
     // A leader of an old term: it is answered, and hears of the higher vote.
     let old = append((0, 9, true), Vec::new());
-    let request = Route::new(&identity(&set.cluster, 9), 1).request(stream::iter([old]));
+    let request = Route::new(&identity(&set.cluster, 9), 1)
+        .of_founding(set.members[0].member.founding())
+        .request(stream::iter([old]));
     let mut answers = client.append(request).await.unwrap().into_inner();
     let answer = answers.message().await.unwrap().unwrap();
     assert!(matches!(answer.result, Some(pb::append_response::Result::HigherVote(_))));
@@ -83,7 +88,9 @@ async fn a_broken_append_ends_its_stream_after_the_answers_before_it() {
         (append((0, 9, false), Vec::new()), Code::FailedPrecondition),
         (append((0, 8, true), Vec::new()), Code::FailedPrecondition),
     ] {
-        let request = Route::new(&identity(&set.cluster, 9), 1).request(stream::iter([broken]));
+        let request = Route::new(&identity(&set.cluster, 9), 1)
+            .of_founding(set.members[0].member.founding())
+            .request(stream::iter([broken]));
         let mut answers = client.append(request).await.unwrap().into_inner();
         assert_eq!(answers.message().await.unwrap_err().code(), code);
     }
@@ -100,7 +107,9 @@ async fn a_broken_snapshot_is_refused_and_leaves_the_member_as_it_was() {
         body: Some(pb::snapshot_message::Body::Trailer(pb::SnapshotTrailer::default())),
     };
     for messages in [Vec::new(), vec![trailer], vec![pb::SnapshotMessage::default()]] {
-        let request = Route::new(&identity(&set.cluster, 9), 1).request(stream::iter(messages));
+        let request = Route::new(&identity(&set.cluster, 9), 1)
+            .of_founding(set.members[0].member.founding())
+            .request(stream::iter(messages));
         let refused = client.snapshot(request).await.unwrap_err();
         assert!(matches!(refused.code(), Code::InvalidArgument | Code::Aborted), "{refused:?}");
     }
@@ -122,7 +131,7 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
         )
         .await
         .unwrap()
-        .0;
+        .record;
         matches!(answer, Answer::Remembered(stamp) if stamp.incarnation == 1 && stamp.flushed.is_some())
     })
     .await;
@@ -133,12 +142,15 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     let stranger = Member::new(identity(&set.cluster, 77), limits());
     let limit = std::time::Duration::from_secs(5);
     let stranger = ask_peer_record(&stranger, follower.id, &follower.address, limit);
-    assert!(matches!(stranger.await.unwrap(), (Answer::NeverSeen(_), FEATURE)));
+    assert!(matches!(
+        stranger.await.unwrap(),
+        PeerAnswer { record: Answer::NeverSeen(_), feature: FEATURE, .. }
+    ));
 
     let leader = leader.member.clone();
     let address = set.start_sealed_member(8).await.address.clone();
     let answer = ask_peer_record(&leader, 8, &address, std::time::Duration::from_secs(5)).await;
-    assert!(matches!(answer.unwrap(), (Answer::StillSealed(_), FEATURE)));
+    assert!(matches!(answer.unwrap(), PeerAnswer { record: Answer::StillSealed(_), feature: FEATURE, .. }));
     let vote = pb::VoteRequest {
         vote: Some(pb::RecordVote { term: 1, member_id: 1, committed: false }),
         ..pb::VoteRequest::default()

@@ -4,7 +4,6 @@ use bson::doc;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::v1::{CountRequest, ReadConcern};
-use coffer_replica::transport::Route;
 use tonic::{Code, Status};
 
 use super::{ReplicaSet, TestMember, insert, until};
@@ -54,7 +53,7 @@ async fn a_leader_that_has_not_heard_of_a_later_vote_answers_no_read() {
         leadership_transfer: true,
         stamp: None,
     };
-    let request = Route::new(candidate.member.identity(), follower.id).request(request);
+    let request = candidate.member.route(follower.id).request(request);
     assert!(RaftClient::new(follower.channel()).vote(request).await.unwrap().into_inner().granted);
     assert_eq!(count(leader).await.unwrap_err().code(), Code::Unavailable);
     set.stop().await;

@@ -14,7 +14,7 @@ use coffer_keyring::kms::local::LocalKmsAdmin;
 use coffer_keyring::kms::{KeyName, Region};
 use coffer_keys::cmk::Provider;
 use coffer_replica::{Limits, MemberState, PausePoint, PausePoints, Span};
-use coffer_storage::{Clock, Features};
+use coffer_storage::Clock;
 use coffer_testkit::SimDisk;
 use openraft::async_runtime::watch::WatchReceiver;
 use tempfile::TempDir;
@@ -166,7 +166,7 @@ impl ReplicaSet {
                 let engine = leader.serving().engine.clone();
                 let published = leader.raft().metrics().borrow_watched().last_applied;
                 let reports = engine.system().records(coffer_storage::SystemKind::MemberKeys).unwrap();
-                engine.system().recorded_features() == Some(Features::OWN)
+                engine.system().recorded_features() == Some(leader.member.offered_features())
                     && self.members.iter().all(|member| member.member.time().trusted_now_ms().is_some())
                     && reports.len() == self.members.len()
                     && published == engine.databases().applied()
@@ -201,7 +201,7 @@ impl ReplicaSet {
     }
 
     pub fn keystore(&self, id: u64) -> PathBuf {
-        self.folder().join(id.to_string()).join("keyring").join("keystore.json")
+        self.data_dir(id).join("keyring").join("keystore.json")
     }
 
     /// A driver that finds the leader, and retries across elections.
@@ -230,7 +230,7 @@ impl ReplicaSet {
         let mut config = self.config.clone();
         config.cluster.member_id = id;
         config.listen.address = self.address_of(id);
-        config.storage.data_dir = self.folder().join(id.to_string());
+        config.storage.data_dir = self.data_dir(id);
         let offset = self.clock_offsets.entry(id).or_default().clone();
         let system = Clock::system();
         let host = Host {
@@ -242,6 +242,20 @@ impl ReplicaSet {
         };
         self.members.push(TestMember::start(config, host, self.thread_setup.clone()).await);
         self.members.last().unwrap()
+    }
+
+    /// Gives a member another address, in the configuration of all members that start from now on. Returns that address.
+    pub fn give_new_address(&mut self, id: u64) -> String {
+        self.addresses.remove(&id);
+        let address = self.address_of(id);
+        let configured = self.config.cluster.members.iter_mut().filter(|member| member.id == id);
+        configured.for_each(|member| member.address.clone_from(&address));
+        address
+    }
+
+    /// A member's data directory.
+    pub fn data_dir(&self, id: u64) -> PathBuf {
+        self.folder().join(id.to_string())
     }
 
     fn address_of(&mut self, id: u64) -> String {

@@ -1,17 +1,19 @@
 //! Compares this member with its peers once a second: their clocks, their disks, their priorities, and who leads.
 //!
 //! From each round of answers, the member updates the replica set's time (`time`), learns whether a majority confirms a leader, and as the
-//! leader decides whether to step aside (`successor`).
+//! leader decides whether to step aside (`successor`). The answers also show whether a damaged member can leave for its repair (`damage`), and
+//! which peers may belong to another founding (`foundings`).
 //!
 //! Invariant: a round never waits for this member's disk, because noticing a hung disk is one of its purposes.
 
 mod clock_file;
+mod damage;
+mod foundings;
 mod round;
 mod successor;
 mod time;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +23,8 @@ use coffer_replica::{Ineligible, Serving, hand_over};
 use tokio::time::sleep;
 
 pub(crate) use self::clock_file::ClockFile;
+use self::damage::DamageWatch;
+use self::foundings::FoundingSearch;
 use self::round::{Poller, Round};
 use self::successor::{Candidate, Succession};
 use self::time::TimeWatch;
@@ -34,8 +38,19 @@ const QUICK_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a transfer of leadership may take. Rounds pause meanwhile, so this must be shorter than a confirmation of the leader lasts.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs until it is dropped. Give this future a task of its own: other background work can block its task on a hung disk.
-pub(crate) async fn watch(keys: Arc<Keys>, serving: Arc<Serving>, clock_file: ClockFile) -> Infallible {
+/// The member should restart, so that its boot replaces the damaged databases.
+pub(crate) struct NeedsRepair;
+
+/// Runs until the member should restart. `repair_failure` says why a repair at this start has failed. Give this future a task of its own: other
+/// background work can block its task on a hung disk.
+pub(crate) async fn watch(
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
+    clock_file: ClockFile,
+    repair_failure: Option<String>,
+) -> NeedsRepair {
+    let damage = DamageWatch::new(repair_failure);
+    let mut foundings = FoundingSearch::default();
     let mut poller = Poller::default();
     let mut time = TimeWatch::new(clock_file);
     let mut succession = Succession::default();
@@ -43,6 +58,10 @@ pub(crate) async fn watch(keys: Arc<Keys>, serving: Arc<Serving>, clock_file: Cl
         let round = poller.poll(&keys, &serving).await;
         time.take(&keys, &serving, &round);
         note_leader(&serving, &round);
+        foundings.take(&keys, &serving, &round);
+        if damage.take(&keys, &serving, &round) {
+            return NeedsRepair;
+        }
         succession.observe(
             candidates(&keys, &serving, &round),
             round.voters.len(),
@@ -78,6 +97,7 @@ fn candidates(keys: &Keys, serving: &Serving, round: &Round) -> BTreeMap<u64, Ca
                 priority: vitals.priority,
                 disk_delay: Duration::from_millis(vitals.disk_delay_ms),
                 has_wrong_clock: time::clock_error_ms(vitals, majority_ms).is_some(),
+                has_damage: vitals.has_damage,
                 may_lead: vitals.may_lead && !serving.log.peer_memory().is_short_of_space(*id),
             };
             (*id, candidate)

@@ -14,6 +14,7 @@ use tonic::Code;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The answers of one round.
+#[derive(Default)]
 pub(super) struct Round {
     /// The voters of the replica set. Empty until this member belongs to one.
     pub(super) voters: BTreeSet<u64>,
@@ -54,7 +55,7 @@ impl Poller {
         }))
         .await;
 
-        let mut round = Round { voters, vitals: BTreeMap::new(), older_peers: BTreeSet::new() };
+        let mut round = Round { voters, ..Round::default() };
         for (id, answer, read_at) in answers {
             match answer {
                 Ok(vitals) => drop(round.vitals.insert(id, aged(vitals, read_at.elapsed()))),

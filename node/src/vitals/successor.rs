@@ -30,6 +30,8 @@ pub(super) struct Candidate {
     pub(super) disk_delay: Duration,
     /// Whether the voter's wall clock disagrees with the majority's.
     pub(super) has_wrong_clock: bool,
+    /// Whether a database on the voter is damaged.
+    pub(super) has_damage: bool,
     /// False if the voter is stopping, is denied the customer key, or is short of disk space.
     pub(super) may_lead: bool,
 }
@@ -39,6 +41,7 @@ pub(super) struct Candidate {
 pub(super) enum Reason {
     SlowDisk,
     WrongClock,
+    Damage,
     Priority,
 }
 
@@ -47,6 +50,7 @@ impl fmt::Display for Reason {
         f.write_str(match self {
             Self::SlowDisk => "this member's disk is far slower than the others",
             Self::WrongClock => "this member's clock disagrees with the others",
+            Self::Damage => "a database is damaged on this member",
             Self::Priority => "the successor has a higher raft.priority",
         })
     }
@@ -78,7 +82,8 @@ impl Succession {
             let is_slow = delays
                 .get(voter_count / 2)
                 .is_some_and(|majority| candidate.disk_delay >= MIN_SLOW_DELAY.max(*majority * SLOW_FACTOR));
-            let is_fit = candidate.may_lead && !candidate.has_wrong_clock && !is_slow;
+            let is_fit =
+                candidate.may_lead && !candidate.has_wrong_clock && !candidate.has_damage && !is_slow;
             let before = self.voters.get(id);
             let observed = Observed {
                 candidate: *candidate,
@@ -112,6 +117,7 @@ impl Succession {
         let reason = match own.has_wrong_clock {
             _ if self.has_slow_disk(leader) => Reason::SlowDisk,
             true => Reason::WrongClock,
+            false if own.has_damage => Reason::Damage,
             false => Reason::Priority,
         };
         let is_better = |voter: &Observed| {
@@ -137,6 +143,7 @@ mod tests {
         priority: 1,
         disk_delay: Duration::from_millis(5),
         has_wrong_clock: false,
+        has_damage: false,
         may_lead: true,
     };
 

@@ -116,7 +116,7 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
     MemberSilent "CK0064" "member-silent" "a member does not answer the leader"
         "check that it is running, and that the leader can reach its address";
     AddressDiffers "CK0065" "address-differs" "the replica set has another address for this member"
-        "restore the member's old address, or remove it and add it under a new id";
+        "restore the member's old address, or store the new one with `coffer member set-address`";
     SetNotStarted "CK0066" "set-not-started" "the replica set is not initialized, or this member has not been added"
         "start all initial members; add later ones with `coffer member add`";
     EncryptionOff "CK0067" "encryption-off" "encryption is off: all data is readable on disk"
@@ -187,10 +187,16 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "run `coffer status`, and check that member's disk and its link to the leader";
     DiskSlow "CK0103" "disk-slow" "a member's disk hangs or is far slower than the others"
         "check the disk that the alert names; another member leads meanwhile";
+    DatabaseDamaged "CK0104" "database-damaged" "a member's copy of a database is damaged"
+        "check the member's disk; the member fetches a healthy copy from another by itself";
 
     // Clocks.
     ClockDisagrees "CK0110" "clock-disagrees" "a member's clock disagrees with the replica set's time"
         "set that member's clock right; the replica set ignores the clock meanwhile";
     TimeUnconfirmed "CK0111" "time-unconfirmed" "the time is in doubt, so nothing expires and no erasure begins"
         "set the members' clocks right, or run `coffer member confirm-time` if they are right";
+
+    // Foundings.
+    OtherFounding "CK0120" "other-founding" "two replica sets have the same id"
+        "give the member that has stopped its real data directory back, or replace that member";
 }}}

@@ -12,6 +12,25 @@ use super::key::KeySource;
 /// Size of a read: neither that of a frame nor of a chunk, so that reads end within both.
 const PIECE: usize = 10_000;
 
+/// Size of a read of a whole table.
+const TABLE_PIECE: usize = 256 << 10;
+
+/// Decrypts a complete table file, which authenticates every byte of it and its length. Returns the size of the content.
+///
+/// # Errors
+/// The file is corrupted or incomplete, or the disk fails.
+pub fn authenticate_table(disk: Arc<dyn Disk>, keys: Arc<dyn KeySource>, path: &Path) -> Result<u64> {
+    let file = FileSystem::new(disk, Some(keys)).open_random(path)?;
+    let mut buffer = zeroize::Zeroizing::new(vec![0; TABLE_PIECE]);
+    let mut offset = 0;
+    loop {
+        match file.read_at(offset, &mut buffer)? {
+            0 => return Ok(offset),
+            read => offset += read as u64,
+        }
+    }
+}
+
 /// Reads an encrypted file sequentially and by random access, as RocksDB does, and returns the number of bytes of each.
 ///
 /// # Errors

@@ -41,6 +41,7 @@ mod stream_writer;
 mod wal_order;
 
 pub use checksum::verify_checksums;
+pub(crate) use contents::authenticate_table;
 pub use contents::check_contents;
 pub use env::encrypted_env;
 pub use error::{EncryptedFsError, Result};
@@ -51,6 +52,11 @@ pub use preflight::{
     EncryptedFile, InstanceState, check_header, check_instance, encrypted_files, header_key_versions,
 };
 pub(crate) use segment::{Segment, SegmentReader, SegmentWriter};
+
+/// The size of the content of an encrypted block file, such as a table, that takes `physical` bytes on the disk.
+pub(crate) fn logical_size(physical: u64) -> u64 {
+    block_layout::sizes(physical).1
+}
 
 /// Removes possible keys from a message of RocksDB: see [`info_log`].
 pub(crate) fn redact(message: &str) -> String {

@@ -18,6 +18,8 @@ pub struct Copies {
     /// By the receiver's id. An entry outlives a failed attempt.
     progress: Mutex<BTreeMap<u64, CopyProgress>>,
     needs: Mutex<Option<PeerNeeds>>,
+    /// Each copy that a damaged peer has requested holds a clone while it runs.
+    requested: std::sync::Arc<()>,
 }
 
 /// How far the copy for one member is.
@@ -78,6 +80,16 @@ impl Copies {
     /// What the slowest members need; `None` if the leader is of a release that doesn't say.
     pub fn needs(&self) -> Option<PeerNeeds> {
         *self.needs.lock()
+    }
+
+    /// Notes that a copy is being sent at the request of a damaged peer, until the result is dropped. No leader's needs include such a copy.
+    pub fn begin_requested(&self) -> impl Send + Sync + use<> {
+        self.requested.clone()
+    }
+
+    /// Whether some member may still need the source snapshots of a copy.
+    pub(crate) fn is_any_needed(&self) -> bool {
+        self.needs().is_some_and(|needs| needs.copy) || std::sync::Arc::strong_count(&self.requested) > 1
     }
 
     /// On a follower, notes what the leader has said of them.

@@ -64,7 +64,7 @@ impl Engine {
         Ok(Arc::new(engine))
     }
 
-    pub(super) fn new(options: &StorageOptions, keyring: &Keyring, log: &LogStore) -> Self {
+    pub(crate) fn new(options: &StorageOptions, keyring: &Keyring, log: &LogStore) -> Self {
         let databases = Arc::new(Databases::new(options, keyring, log));
         let system = Arc::new(SystemRecords::new(databases.clone()));
         let streams = Arc::new(Streams::new(databases.clone(), system.clone()));
@@ -159,7 +159,7 @@ impl Engine {
         &self.tenants
     }
 
-    /// The damaged databases of tenants.
+    /// The damaged databases.
     pub fn repairs(&self) -> &Repairs {
         &self.repairs
     }

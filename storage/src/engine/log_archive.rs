@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{
-    ArchivedEntry, ArchivedSection, ArchivedWrap, Command, DroppedDatabase, Effects, Section, command::Action,
+    ArchivedEntry, ArchivedSection, ArchivedWrap, Command, DroppedDatabase, Effects, Section, TenantRecord,
+    command::Action,
 };
 use openraft::EntryPayload;
 use parking_lot::Mutex;
+use prost::Message;
 
 use super::{
     apply::{databases_of, kind_of},
@@ -16,7 +18,7 @@ use super::{
 use crate::{
     engine::records::{ADMIN, SystemKind, detach_wrap},
     error::StorageError,
-    raft_types::{Entry, Proposal, wire},
+    raft_types::{Entry, LogId, Proposal, wire},
 };
 
 /// Entries that must not be purged yet.
@@ -114,6 +116,49 @@ fn archived(entry: &Entry) -> ArchivedEntry {
         sections: sections.into_iter().map(archived_section).collect(),
         wrap,
     }
+}
+
+/// Rebuilds the entry `log_id` from its `parts` in a backup: the sections of a transaction first, and the rest of the entry last. Parts of
+/// shredded databases may be left out. `complete` gives a tenant's record the wrap that was taken out of it.
+///
+/// # Errors
+/// A part is malformed, or those of `complete`.
+pub fn reassemble_entry<E: From<StorageError>>(
+    log_id: LogId,
+    parts: Vec<Bytes>,
+    complete: impl FnOnce(TenantRecord) -> Result<TenantRecord, E>,
+) -> Result<Entry, E> {
+    let malformed = |source| StorageError::Record { instance: "backup".to_owned(), source };
+    let mut commands = Vec::new();
+    let mut last = Entry { log_id, payload: EntryPayload::Blank };
+    for part in parts {
+        last = wire::decode_entry(part).map_err(malformed)?;
+        if let EntryPayload::Normal(proposal) = &last.payload {
+            let command =
+                proposal.decode().map_err(|source| wire::WireError::Decode { what: "a command", source });
+            commands.push(command.map_err(malformed)?);
+        }
+    }
+    let Some(mut command) = commands.pop() else { return Ok(last) };
+    match &mut command.action {
+        Some(Action::Effects(effects)) => {
+            let sections = commands.into_iter().flat_map(|part| match part.action {
+                Some(Action::Effects(effects)) => effects.sections,
+                _ => Vec::new(),
+            });
+            effects.sections.splice(..0, sections);
+        }
+        Some(Action::PutSystemRecord(put)) if put.kind == SystemKind::Tenant.number() => {
+            let tenant = TenantRecord::decode(put.value.clone()).ok();
+            if let Some(tenant) =
+                tenant.filter(|tenant| tenant.key_version > 0 && tenant.wrapped_key.is_empty())
+            {
+                put.value = complete(tenant)?.encode_to_vec().into();
+            }
+        }
+        _ => {}
+    }
+    Ok(Entry { log_id, payload: EntryPayload::Normal(Proposal::new(&command)) })
 }
 
 /// Leaves only its record in the commit of a transaction: each other section belongs under the key of its database.

@@ -49,7 +49,7 @@ pub use databases::{
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};
 pub use keys::{DatabaseKeyProgress, DropState, LogRewrite, StorageKeys};
-pub use log_archive::{LogArchive, LogHold};
+pub use log_archive::{LogArchive, LogHold, reassemble_entry};
 pub use query::{
     AggregateQuery, BuildProgress, Catalogs, CollectionHash, CollectionStats, Cursor, DatabaseStats,
     DatabaseSummary, FindQuery, IndexStats, IndexSummary, Integrity, Observer, Operation, Queries, Sample,

@@ -23,7 +23,10 @@ use crate::{
         records::{ADMIN, last_drop, read_catalog, stored_membership},
     },
     error::StorageError,
-    instance::opener::{instance_name, list, remove_tree},
+    instance::{
+        opener::{instance_name, list, remove_tree},
+        tables::table_bytes,
+    },
     raft_types::{LogId, wire},
 };
 
@@ -100,8 +103,8 @@ impl Recovery<'_> {
             if let Some(locked) = self.databases.tenant_slot(recorded.unwrap_or(new)) {
                 return Ok(locked);
             }
-            if let Some(note) = recorded.filter(|note| note.closed_stats.is_some()) {
-                self.check_is_there(id)?;
+            if let Some((note, stats)) = recorded.and_then(|note| Some((note, note.closed_stats?))) {
+                self.check_closed(id, stats.size_on_disk)?;
                 return Ok(DatabaseSlot::closed(note));
             }
             // A database is created by the entry with its id: those before the checkpoint are not created again.
@@ -130,16 +133,25 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Checks the files of a database that stays closed.
-    fn check_is_there(&self, id: DatabaseId) -> Result<(), StorageError> {
+    /// Checks the files of a database that stays closed, whose tables had `noted_bytes` at the checkpoint. Damaged tables are only noted, so that
+    /// a member without a peer to repair them from still serves its other databases.
+    fn check_closed(&self, id: DatabaseId, noted_bytes: u64) -> Result<(), StorageError> {
         let dir = self.databases.dir(id);
         match self.databases.opener().disk().metadata(&dir.join("CURRENT")) {
-            Ok(_) => Ok(()),
+            Ok(_) => {}
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Err(StorageError::RolledBack { what: format!("{} is missing", instance_name(&dir)) })
+                let error = StorageError::RolledBack { what: format!("{} is missing", instance_name(&dir)) };
+                self.databases.damage_record().note(id, &error);
+                return Err(error);
             }
-            Err(error) => Err(StorageError::io(format!("check {}", dir.display()), error)),
+            Err(error) => return Err(StorageError::io(format!("check {}", dir.display()), error)),
         }
+        // A compaction since the checkpoint also makes the tables smaller. Only RocksDB's own list of its tables can tell, and opening the
+        // database checks that list.
+        if table_bytes(self.databases.opener(), &dir)? < noted_bytes {
+            drop(self.databases.open_instance(id, false));
+        }
+        Ok(())
     }
 
     /// Opens the databases to which entries from `start` on write: they may already include them, whatever was saved as
@@ -180,24 +192,11 @@ impl Recovery<'_> {
         })
     }
 
-    /// The end of the entries that must have been applied according to the keystore. Keys are durably created and
-    /// destroyed by the entry that creates or drops their database, which may be its only remaining effect. Without it,
-    /// the databases would not match any consistent state.
-    fn keystore_end(&self) -> u64 {
-        let created =
-            self.databases.keyring().databases().into_iter().filter(|id| *id != ADMIN).map(|id| id.0);
-        let dropped = self.databases.keyring().tombstones().into_iter().map(|(_, log_index)| log_index);
-        created
-            .chain(dropped)
-            .chain(self.databases.keyring().last_conversion())
-            .max()
-            .map_or(0, |index| index + 1)
-    }
-
     fn replay(&self, through: Option<LogId>) -> Result<(), StorageError> {
         let start = through.map_or(0, |id| id.index + 1);
         let start = start.max(self.databases.log().purged().map_or(0, |id| id.index + 1));
-        let end = self.databases.log().committed().map_or(0, |id| id.index + 1).max(self.keystore_end());
+        let end =
+            self.databases.log().committed().map_or(0, |id| id.index + 1).max(self.databases.keystore_end());
         // Applying opens those of the entries before the end one by one. For many, that takes longer than reading twice.
         self.open_written_from(if self.databases.count() > FEW { start } else { start.max(end) })?;
         let ahead = self.databases.open_instances().iter().map(|instance| instance.writes_end()).max();

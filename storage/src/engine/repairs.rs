@@ -1,15 +1,16 @@
-//! Finds the damaged databases of tenants on this member, and tracks their repair. `crate::snapshot::ImageRepair` replaces
-//! their files.
+//! Finds the damaged databases on this member, and tracks the repair of those that are a tenant's. `crate::snapshot::ImageRepair` replaces
+//! a tenant's files while the member serves. Damage in any other database goes into the `DamageRecord`, and `crate::snapshot::Replacement`
+//! repairs it at the next start.
 
 use std::{io::ErrorKind, path::PathBuf, sync::Arc};
 
-use coffer_keyring::{DatabaseId, TenantId};
+use coffer_keyring::{DatabaseId, KeyOwner, TenantId};
 
 use super::databases::{DatabaseSlot, Databases};
 use crate::{
-    encrypted_fs::{EncryptedFsError, verify_checksums},
+    encrypted_fs::{EncryptedFsError, authenticate_table, verify_checksums},
     error::StorageError,
-    instance::{DamageReport, RepairStage, opener::list},
+    instance::{DamageReport, RepairStage, RingKeys, opener::list, tables::check_tables},
 };
 
 /// The damaged databases of this member.
@@ -28,7 +29,7 @@ pub struct DamagedDatabase {
     pub report: DamageReport,
 }
 
-/// A file of a tenant's database that a scrub is about to verify.
+/// A file that a scrub is about to verify.
 pub struct ScrubFile {
     slot: Arc<DatabaseSlot>,
     path: PathBuf,
@@ -39,7 +40,7 @@ impl Repairs {
         Self { databases }
     }
 
-    /// The damaged databases, sorted by id.
+    /// The damaged databases of tenants, sorted by id.
     pub fn damaged(&self) -> Vec<DamagedDatabase> {
         let of_slot = |slot: &Arc<DatabaseSlot>| {
             let lock = slot.lock()?;
@@ -90,42 +91,97 @@ impl Repairs {
         true
     }
 
-    /// The databases of all tenants.
+    /// All databases, including the admin database.
     pub fn databases_to_scrub(&self) -> Vec<DatabaseId> {
-        self.databases.slots().iter().filter(|slot| slot.lock().is_some()).map(|slot| slot.id()).collect()
+        self.databases.slots().iter().map(|slot| slot.id()).collect()
     }
 
-    /// The files that a tenant's database has now, whether it is open, idle or locked. Blocks.
+    /// The files of a database that [`Self::scrub`] can verify, whether the database is open, idle or locked. An open database is first checked
+    /// for missing tables. With encryption off, there is nothing to verify a file by. Blocks.
     pub fn files_to_scrub(&self, id: DatabaseId) -> Vec<ScrubFile> {
         let Ok(slot) = self.databases.map().get(id) else { return Vec::new() };
-        if self.databases.check_no_repair_marker(id).is_err_and(|error| slot.absorbs(&error)) {
+        let opener = self.databases.opener();
+        let dir = self.databases.dir(id);
+        // The slot stays locked during the check, so that a drop or a snapshot can't delete the tables meanwhile.
+        let checked =
+            slot.without_opening(|instance| match instance.filter(|instance| !instance.is_closed()) {
+                Some(instance) => check_tables(opener, instance.db(), instance.db().path()),
+                None => Ok(()),
+            });
+        if checked.is_err_and(|error| self.absorbs(&slot, &error))
+            || !opener.encrypts()
+            || self.databases.check_no_repair_marker(id).is_err_and(|error| slot.absorbs(&error))
+        {
             return Vec::new();
         }
-        let dir = self.databases.dir(id);
-        let names = list(&**self.databases.opener().disk(), &dir).unwrap_or_else(|error| {
+        let names = list(&**opener.disk(), &dir).unwrap_or_else(|error| {
             tracing::warn!(%error, "the scrub skips a database");
             Vec::new()
         });
-        let own = names.into_iter().filter(|name| name != "LOCK");
-        own.map(|name| ScrubFile { slot: slot.clone(), path: dir.join(name) }).collect()
+        let is_verifiable =
+            |name: &String| if slot.lock().is_some() { name != "LOCK" } else { name.ends_with(".sst") };
+        names
+            .into_iter()
+            .filter(is_verifiable)
+            .map(|name| ScrubFile { slot: slot.clone(), path: dir.join(name) })
+            .collect()
     }
 
-    /// Verifies a file without its key, and takes its database out of service if it is damaged. Returns its size. Blocks.
+    /// Verifies a file, and records its database as damaged if the file is. Returns the file's size. Blocks.
+    ///
+    /// A tenant's file has checksums, because its key may be missing. Any other table is decrypted, which also covers the files of earlier
+    /// releases.
     pub fn scrub(&self, file: &ScrubFile) -> u64 {
-        if file.slot.is_damaged() {
-            return 0;
-        }
-        match verify_checksums(&**self.databases.opener().disk(), &file.path) {
+        let verified = match file.slot.lock() {
+            Some(_) if file.slot.is_damaged() => return 0,
+            Some(_) => verify_checksums(&**self.databases.opener().disk(), &file.path),
+            None => self.authenticate_live_table(file),
+        };
+        match verified {
             Ok(bytes) => return bytes,
             // A compaction has replaced it.
             Err(EncryptedFsError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
             Err(error) => {
                 let error = StorageError::from(error);
-                if !file.slot.absorbs(&error) {
+                if !self.absorbs(&file.slot, &error) {
                     tracing::warn!(%error, "the scrub skips a file");
                 }
             }
         }
         0
+    }
+
+    /// Decrypts a table of a database that belongs to no tenant. A table that is still being written, or that a crash has left behind, fails
+    /// like a damaged one. So a failure counts only if it repeats while the table is part of the database.
+    fn authenticate_live_table(&self, file: &ScrubFile) -> Result<u64, EncryptedFsError> {
+        let keys = RingKeys::new(self.databases.keyring().clone(), KeyOwner::Database(file.slot.id()));
+        let keys = Arc::new(keys);
+        let authenticate =
+            || authenticate_table(self.databases.opener().disk().clone(), keys.clone(), &file.path);
+        let is_live = || {
+            let instance =
+                self.databases.reopen(&file.slot).ok().flatten().filter(|_| file.slot.lock().is_none());
+            let tables = instance.and_then(|instance| instance.db().live_files().ok()).unwrap_or_default();
+            tables.iter().any(|table| file.path.ends_with(table.name.trim_start_matches('/')))
+        };
+        authenticate().or_else(|error| match error {
+            EncryptedFsError::Io { ref source, .. } if source.kind() == ErrorKind::NotFound => Err(error),
+            _ if is_live() => authenticate(),
+            _ => Ok(0),
+        })
+    }
+
+    /// Records the database of `slot` as damaged if `error` shows that a file is corrupted or unreadable. Returns whether it did.
+    fn absorbs(&self, slot: &Arc<DatabaseSlot>, error: &StorageError) -> bool {
+        if slot.lock().is_some() {
+            return slot.absorbs(error);
+        }
+        // A snapshot that is being installed has switched the generation before it replaces the slots.
+        let _between_entries = self.databases.apply_turn();
+        let is_damage = (error.is_corruption() || error.is_bad_sector()) && self.databases.map().holds(slot);
+        if is_damage {
+            self.databases.damage_record().note(slot.id(), error);
+        }
+        is_damage
     }
 }

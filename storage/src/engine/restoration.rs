@@ -10,7 +10,6 @@ use bytes::Bytes;
 use coffer_keyring::{DatabaseId, KeyOwner, Keyring, TenantId};
 use coffer_proto::internal::v1::{self as pb, command::Action};
 use openraft::EntryPayload;
-use openraft::storage::RaftLogStorage;
 use prost::Message;
 
 use super::{Engine, system::UNACCEPTED_RESTORE};
@@ -278,10 +277,7 @@ impl Restoration {
         admin.write(&batch, &id)?;
         engine.databases().log().reset(id)?;
         engine.databases().log().save_membership(&membership)?;
-        // Without a vote, the first election would be in a term before that of the log.
-        let vote = wire::vote_from_pb(&pb::RecordVote { term, member_id: 0, committed: false });
-        futures::executor::block_on(engine.databases().log().clone().save_vote(&vote))
-            .map_err(|error| StorageError::io("save the vote", error))?;
+        engine.databases().log().raise_term(term)?;
         engine.databases().publish(Some(id), Some(membership), &[admin]);
         engine.databases().checkpoint()?;
         // From now on a missing log is a loss, not a first start.

@@ -24,9 +24,9 @@ use rocksdb::{DB, ErrorKind, FlushOptions, IteratorMode, ReadOptions, WriteBatch
 
 use super::ScanHelpers;
 use super::{
-    APPLY_STALLS, Catalog, Changes, Damage, DeadKeys, HeldKey, Key, OpenDb, Opener, Pinned, RemainsCell,
-    TenantHalf, gaps::Gaps, live::end_manual_compactions, opener::instance_name, record_cache::CachedRecords,
-    usage::Usage, write_pressure::WritePressure,
+    APPLY_STALLS, Catalog, Changes, Damage, DamageRecord, DeadKeys, HeldKey, Key, OpenDb, Opener, Pinned,
+    RemainsCell, TenantHalf, gaps::Gaps, live::end_manual_compactions, opener::instance_name,
+    record_cache::CachedRecords, usage::Usage, write_pressure::WritePressure,
 };
 use crate::Thresholds;
 use crate::{
@@ -45,8 +45,10 @@ pub struct DatabaseInstance {
     closed: AtomicBool,
     /// Set if it is a tenant's, unless it was converted and has been locked since.
     tenant_key: TenantHalf,
-    /// Set if it is a tenant's. The corruption of any other database stops the member.
+    /// Set if the database is a tenant's.
     damage: OnceLock<Arc<Damage>>,
+    /// Where corruption is recorded while `damage` is not set. Absent in a database that is not live, such as one that is being received.
+    damage_record: Option<Arc<DamageRecord>>,
     versions: Mutex<Versions>,
     usage: Usage,
     gaps: Gaps,
@@ -96,6 +98,7 @@ impl DatabaseInstance {
             closed: AtomicBool::new(false),
             tenant_key: TenantHalf::default(),
             damage: OnceLock::new(),
+            damage_record: None,
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             gaps: Gaps::default(),
@@ -123,6 +126,11 @@ impl DatabaseInstance {
     /// The same, with the half that the keys of its files use. It can be read only while that is not withdrawn.
     pub fn with_half(self, tenant_key: TenantHalf) -> Self {
         Self { tenant_key, ..self }
+    }
+
+    /// Makes the instance note corruption in `record`, for as long as the database belongs to no tenant.
+    pub fn with_damage_record(self, record: Arc<DamageRecord>) -> Self {
+        Self { damage_record: Some(record), ..self }
     }
 
     /// Makes an instance from before its conversion encrypt new files with `key`, which the keystore must know of.
@@ -485,9 +493,12 @@ impl DatabaseInstance {
     /// A RocksDB error in this instance. After closing, files may be missing, which is no corruption.
     pub fn engine(&self, source: rocksdb::Error) -> StorageError {
         let error = StorageError::Engine { instance: self.name.clone(), source };
-        if let Some(damage) = self.damage.get().filter(|_| error.is_corruption() && self.check_open().is_ok())
-        {
-            damage.record(&error);
+        if error.is_corruption() && self.check_open().is_ok() {
+            match (self.damage.get(), &self.damage_record) {
+                (Some(damage), _) => damage.record(&error),
+                (None, Some(record)) => record.note(self.id, &error),
+                (None, None) => {}
+            }
         }
         self.check_open().err().unwrap_or(error)
     }

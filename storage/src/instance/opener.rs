@@ -117,6 +117,11 @@ impl Opener {
         &self.disk
     }
 
+    /// Whether the files of instances are encrypted.
+    pub fn encrypts(&self) -> bool {
+        self.encryption
+    }
+
     /// The number of instances in memory, without a look at any of them.
     pub fn open_count(&self) -> usize {
         Arc::strong_count(&self.counter) - 1

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use coffer_proto::internal::v1::{CheckpointRecord, LogState, MovedRuns, log_record::Change};
+use coffer_proto::internal::v1::{CheckpointRecord, FoundingRecord, LogState, MovedRuns, log_record::Change};
 
 use super::{durability::Durability, recent::Recent, recovery::unreadable, stored};
 use crate::{
@@ -53,6 +53,8 @@ pub(super) struct KnownLog {
     pub(super) shredded_end: u64,
     /// The last membership that this member has applied.
     pub(super) membership: Option<StoredMembership>,
+    /// The founding that the log belongs to.
+    pub(super) founding: FoundingRecord,
     /// Tracks which entries are on stable storage.
     pub(super) durability: Durability,
     /// The last entries of the log, cached for replication and apply.
@@ -88,6 +90,7 @@ impl KnownLog {
             checkpoints,
             shredded_end: state.shredded_end,
             membership: membership.transpose().map_err(unreadable)?,
+            founding: state.founding.clone().unwrap_or_default(),
             durability: Durability::new(log_id(state.last)),
             recent: Recent::default(),
             work: Vec::new(),

@@ -34,9 +34,11 @@ mod disk_delay;
 mod durability;
 #[cfg(test)]
 mod fixture;
+mod founding;
 mod known_log;
 #[cfg(test)]
 mod migration_tests;
+mod offline;
 mod peer_memory;
 mod raft_storage;
 #[cfg(test)]

@@ -13,7 +13,7 @@ use coffer_proto::internal::v1::{PeerRecord, PeerStamp};
 use parking_lot::Mutex;
 
 use super::rolled_back::{log_order, vote_order};
-use crate::raft_types::wire;
+use crate::raft_types::{Features, wire};
 
 /// Limit on the members in each map, which bounds memory use. A replica set has few members, so it never reaches this.
 const MAX_PEERS: usize = 4096;
@@ -37,6 +37,8 @@ struct Remembered {
     stopping: BTreeMap<u64, u64>,
     /// Peers whose disks have only their reserve left. Kept in memory only.
     short_of_space: BTreeSet<u64>,
+    /// The features beyond which this member keeps the replica set from going. Kept in memory only.
+    held: Option<Features>,
 }
 
 impl PeerMemory {
@@ -71,6 +73,16 @@ impl PeerMemory {
     /// The highest position that `member` has reported; `None` if it has never reported one.
     pub fn stamp_of(&self, member: u64) -> Option<PeerStamp> {
         self.0.lock().stamps.get(&member).cloned()
+    }
+
+    /// Makes this member report no more than `features`, so that no later ones come into force by themselves.
+    pub fn hold(&self, features: Features) {
+        self.0.lock().held = Some(features);
+    }
+
+    /// The features that this member reports to its peers: those of its program, unless it holds earlier ones.
+    pub fn own_features(&self) -> Features {
+        self.0.lock().held.unwrap_or(Features::OWN)
     }
 
     /// The feature version that `member` has reported; 0 if it has reported none.

@@ -10,7 +10,7 @@ impl PeerMemory {
     pub fn shared_features(&self, own_id: u64, membership: &Membership) -> Features {
         let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != own_id);
         let least = others.map(|id| self.feature(id)).min().unwrap_or(FEATURE);
-        Features::of(least).clamp(Features::OLDEST, Features::OWN)
+        Features::of(least).clamp(Features::OLDEST, self.own_features())
     }
 
     /// The lowest feature version among this program and the members that have reported one. Unlike
@@ -22,7 +22,7 @@ impl PeerMemory {
             .map(|(id, _)| self.feature(*id))
             .filter(|feature| *feature != 0)
             .map(Features::of)
-            .fold(Features::OWN, Features::min)
+            .fold(self.own_features(), Features::min)
     }
 }
 
@@ -54,6 +54,9 @@ mod tests {
         assert_eq!(shared(), Features::OLDEST, "the learner runs an old release after all");
         starts(3, 2, FEATURE + 1);
         assert_eq!(shared(), Features::OWN, "this program supports no higher version");
+        memory.hold(Features::of(FEATURE - 1));
+        assert_eq!(shared(), Features::of(FEATURE - 1), "this member holds the last release");
+        memory.hold(Features::OWN);
         memory.note_feature(4, 0);
         assert_eq!(shared(), Features::OWN, "4 is not a member");
         let alone = Membership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, BasicNode::new("a:1"))]));

@@ -440,11 +440,14 @@ impl LogStore {
         Ok(pinned.read()?.first().is_some_and(|entry| entry.log_id == id))
     }
 
-    /// Syncs the log before a shutdown. The files stay open until the last clone of the store is dropped.
+    /// Syncs the log before a shutdown, with the newest stamps of the peers. The files stay open until the last clone of the store is dropped.
     ///
     /// # Errors
     /// The log has failed earlier, or the sync fails.
     pub fn close(&self) -> Result<(), StorageError> {
+        for peer in self.inner.peers.take_changed() {
+            self.inner.writable()?.record(Change::Peer(peer));
+        }
         self.sync_records()
     }
 

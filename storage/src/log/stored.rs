@@ -69,6 +69,7 @@ impl StoredLog {
                 state.peers.retain(|known| known.member_id != peer.member_id);
                 state.peers.push(peer);
             }
+            Change::Founding(founding) => state.founding = Some(founding),
             Change::Moved(moved) => self.move_runs(&moved),
         }
     }

@@ -1,11 +1,11 @@
 //! What the members of a replica set may use: the one place that compares feature versions.
 //!
-//! A release has one version, which covers all that it adds. Rolling upgrades come from 4, 5, 11 and 12; data of every version opens.
+//! A release has one version, which covers all that it adds. Rolling upgrades come from 4, 5, 11, 12 and 13; data of every version opens.
 
 use crate::error::StorageError;
 
 /// The feature version of this program. A command that requires more is not applied, because members would diverge.
-pub const FEATURE: u32 = 13;
+pub const FEATURE: u32 = 14;
 
 /// Before a feature version: the id of the parameter which records that all members know it.
 const RECORD_PREFIX: &str = "featureVersion.";
@@ -65,6 +65,8 @@ pub enum Feature {
     Copies,
     /// Indexes for vector and text search.
     Search,
+    /// The log records its founding, and calls between members name it.
+    Foundings,
 }
 
 impl Feature {
@@ -87,6 +89,7 @@ impl Feature {
             | Self::StoredVotes
             | Self::Buckets => 12,
             Self::TenantLifecycle | Self::Copies | Self::Search => 13,
+            Self::Foundings => 14,
         }
     }
 }
@@ -103,7 +106,10 @@ impl Features {
     pub const OLDEST: Self = Self(4);
 
     /// The features of each release.
-    pub const RELEASES: [Self; 3] = [Self::OLDEST, Self(12), Self::OWN];
+    pub const RELEASES: [Self; 4] = [Self::OLDEST, Self(12), Self(13), Self::OWN];
+
+    /// The features of the releases that a member can hold in force, so that the replica set can go back to them.
+    pub const HOLDABLE: [Self; 2] = [Self(13), Self::OWN];
 
     /// Those of `version`.
     pub const fn of(version: u32) -> Self {

@@ -13,5 +13,7 @@ mod write_answer;
 pub(crate) use chain::{Chain, Link, Position};
 pub use feature::{FEATURE, Feature, Features};
 pub use proposal::{Outcome, Proposal};
-pub use types::{Entry, LeaderId, LogId, Membership, Node, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+pub use types::{
+    Entry, LeaderId, LogId, Membership, Node, Payload, SnapshotMeta, StoredMembership, TypeConfig, Vote,
+};
 pub use write_answer::{WriteAnswer, WriteResponder};

@@ -41,6 +41,8 @@ pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 /// A log entry.
 pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
+/// The content of a log entry.
+pub type Payload = openraft::EntryPayload<Proposal, Membership>;
 /// A member with its address.
 pub type Node = openraft::BasicNode;
 /// Voters and learners.

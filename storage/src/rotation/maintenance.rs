@@ -135,10 +135,7 @@ impl KeyMaintenance {
         let applied = self.engine.databases().published_index();
         let has_applied = std::mem::replace(&mut self.applied, applied) != applied;
         self.blocking(move |engine| {
-            engine
-                .databases()
-                .source_snapshots()
-                .remove_idle(engine.copies().needs().is_some_and(|needs| needs.copy))?;
+            engine.databases().source_snapshots().remove_idle(engine.copies().is_any_needed())?;
             if has_applied { remove_overtaken_copy(engine) } else { Ok(()) }
         })
         .await

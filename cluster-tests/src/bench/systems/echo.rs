@@ -124,6 +124,20 @@ impl Admin for Leader {
         not_here()
     }
 
+    async fn set_member_addresses(
+        &self,
+        _: Request<coffer_proto::v1::SetMemberAddressesRequest>,
+    ) -> Answer<coffer_proto::v1::SetMemberAddressesResponse> {
+        not_here()
+    }
+
+    async fn finish_upgrade(
+        &self,
+        _: Request<coffer_proto::v1::FinishUpgradeRequest>,
+    ) -> Answer<coffer_proto::v1::FinishUpgradeResponse> {
+        not_here()
+    }
+
     async fn transfer_leader(&self, _: Request<TransferLeaderRequest>) -> Answer<TransferLeaderResponse> {
         not_here()
     }

@@ -201,7 +201,12 @@ mod tests {
 
     /// Does what is due, as a leader whose workers succeed at once. Returns whether the backup is full, and its days.
     fn run(record: &mut BackupRecord, now_ms: i64, cmk: &str) -> Option<(bool, i64)> {
+        // `advance` takes the time by which `set_up` turns tests off for the trace of a wrong clock.
+        let has_no_tests = record.next_test_ms == i64::MAX;
         advance(record, Moment { now_ms, cmk });
+        if has_no_tests {
+            record.next_test_ms = i64::MAX;
+        }
         let full = record.job.as_ref()?.chain == 0;
         if full {
             date_chain(record, now_ms);

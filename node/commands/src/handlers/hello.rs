@@ -5,6 +5,7 @@ use std::time::Duration;
 use bson::oid::ObjectId;
 use bson::{DateTime, Document, doc};
 use coffer_document::{DocumentError, MAX_DOCUMENT_BYTES};
+use coffer_proto::founding::Founding;
 use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS};
 use coffer_replica::{Refusal, ServiceError};
 use tokio::time::timeout_at;
@@ -106,7 +107,7 @@ pub fn describe(call: &Call, primary_field: &str) -> Document {
         fields.insert("primary", primary);
     }
     if is_primary {
-        fields.insert("electionId", election_id(view.term));
+        fields.insert("electionId", election_id(member.founding().unwrap_or_default(), view.term));
     }
     if view.hosts.get(&own_id).is_some_and(|host| !host.votes) {
         fields.insert("hidden", true);
@@ -129,10 +130,13 @@ pub fn op_time(call: &Call, index: u64, view: &SetView) -> Document {
     doc! { "ts": call.context.time_of(index), "t": long(view.term) }
 }
 
-/// Drivers compare these as bytes, to recognize a former primary.
-fn election_id(term: u64) -> ObjectId {
+/// Drivers compare these as bytes, to recognize a former primary. A later founding has lower ids, so that a driver which has seen the real
+/// replica set refuses the primary of a second, empty one. A recovery from a survivor raises the term instead.
+fn election_id(founding: Founding, term: u64) -> ObjectId {
+    // Steps of four seconds fit into 31 bits until the year 2242.
+    let founded = i32::try_from(founding.founded_ms.max(0) / 4000).unwrap_or(i32::MAX);
     let mut bytes = [0; 12];
-    bytes[..4].copy_from_slice(&i32::MAX.to_be_bytes());
+    bytes[..4].copy_from_slice(&(i32::MAX - founded).to_be_bytes());
     bytes[4..].copy_from_slice(&term.to_be_bytes());
     ObjectId::from_bytes(bytes)
 }

@@ -18,6 +18,7 @@ pub fn own_vitals(keys: &Keys, serving: &Serving) -> Vitals {
         data_dir: serving.engine.databases().data_dir().display().to_string(),
         priority: serving.priority,
         may_lead: !member.is_stopping() && !keys.access.denial_pending(),
+        has_damage: !serving.engine.databases().damage_record().damaged().is_empty(),
         majority_silence_ms: silence.map(|silence| silence.as_millis() as u64),
     }
 }

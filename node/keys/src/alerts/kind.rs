@@ -116,6 +116,10 @@ kinds! {
     CopyStalled "copy_stalled" false CopyStalled;
     /// On a leader: a voter's disk hangs or is far slower than the others; subject: that member.
     DiskSlow "disk_slow" false DiskSlow;
+    /// This member's copy of a database that belongs to no tenant is damaged.
+    DatabaseDamaged "database_damaged" true DatabaseDamaged;
+    /// A member of another founding of this replica set is running; subject: that member.
+    OtherFounding "other_founding" true OtherFounding;
     /// This member's wall clock disagrees with the replica set's time.
     ClockDisagrees "clock_disagrees" false ClockDisagrees;
     /// On a leader: the time is in doubt, so work that deletes or erases waits.

@@ -1,4 +1,4 @@
-//! Keeps this member's copies of tenants' databases healthy: scrubs their files, and repairs damaged ones from peers. Neither
+//! Keeps this member's databases healthy: scrubs the files of all, and repairs those of tenants from peers. Neither
 //! needs a tenant's key, so idle and locked tenants are covered too.
 
 use std::collections::HashMap;
@@ -32,7 +32,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// A file counts as at least so many bytes, because opening it costs a seek.
 const MIN_FILE_BYTES: u64 = 64 << 10;
 
-/// How often and how fast tenants' files are verified.
+/// How often and how fast files are verified.
 #[derive(Clone, Copy, Debug)]
 pub struct ScrubPolicy {
     /// The time in which each database is verified once; zero: never.

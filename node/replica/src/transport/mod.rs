@@ -28,6 +28,7 @@ mod peer_record;
 mod receive_append;
 mod receive_copy;
 mod receive_snapshot;
+mod requested_copy;
 mod route;
 mod send_copy;
 mod send_snapshot;
@@ -39,8 +40,9 @@ mod tests;
 
 pub use network::Network;
 pub use peer::Peer;
-pub use peer_record::{PeerRecordError, ask_peer_record};
+pub use peer_record::{PeerAnswer, PeerRecordError, ask_peer_record};
 pub use receive_snapshot::SNAPSHOTS_RECEIVED;
+pub use requested_copy::request_copy;
 pub use route::{Route, RouteError};
 pub use service::RaftService;
 pub use service::admit;

@@ -64,7 +64,7 @@ impl Peer {
     /// Creates a client of member `target`. `channel` is the connection, or the error message if the peer's address is
     /// invalid. In that case every call fails with the message.
     pub(super) fn new(member: Arc<Member>, target: u64, channel: Result<Channel, String>) -> Self {
-        let route = Route::new(member.identity(), target);
+        let route = member.route(target);
         Self { member, target, route, paused_copy: None, channel, heartbeats: None, is_for_heartbeats: false }
     }
 

@@ -3,15 +3,29 @@
 
 use std::time::Duration;
 
+use coffer_proto::founding::Founding;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
+use coffer_proto::internal::v1::recall_response::Answer;
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::route::Route;
 use crate::channels::lazy_channel;
 use crate::member::Member;
 use crate::trust::Showing;
+
+/// A peer's answer to the `Recall` call.
+#[derive(Debug)]
+pub struct PeerAnswer {
+    /// What the peer has recorded about the caller.
+    pub record: Answer,
+    /// The highest feature version that the peer lets come into force.
+    pub feature: u32,
+    /// The highest feature version that the peer's program supports.
+    pub program_feature: u32,
+    /// The peer's founding, if that differs from the caller's.
+    pub other_founding: Option<Founding>,
+}
 
 /// Why a peer did not return its record of this member.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +45,6 @@ pub enum PeerRecordError {
 }
 
 /// Asks member `peer` at `address` for the highest incarnation, vote and log id that it has recorded for `member`.
-/// Returns the peer's answer, and the highest feature version that the peer supports.
 ///
 /// The call carries no data, so the peer needs only its certificate, and a sealed peer can answer that it is sealed.
 ///
@@ -42,16 +55,23 @@ pub async fn ask_peer_record(
     peer: u64,
     address: &str,
     limit: Duration,
-) -> Result<(pb::recall_response::Answer, u32), PeerRecordError> {
+) -> Result<PeerAnswer, PeerRecordError> {
     let identity = member.identity();
     let channel = lazy_channel(member.trust().dial(peer, Showing::Certificate), address)
         .map_err(PeerRecordError::Address)?;
-    let request = Route::new(identity, peer).request(pb::RecallRequest { member_id: identity.member_id.0 });
+    let request = member.route(peer).request(pb::RecallRequest { member_id: identity.member_id.0 });
     let mut stub = RaftClient::new(channel);
     let response = timeout(limit, stub.recall(request))
         .await
         .map_err(|_| PeerRecordError::Silent(limit))?
         .map_err(|status| PeerRecordError::Status(Box::new(status)))?;
-    let pb::RecallResponse { answer, feature } = response.into_inner();
-    answer.map(|answer| (answer, feature)).ok_or(PeerRecordError::Unknown)
+    let named = Founding::from_metadata(response.metadata());
+    let pb::RecallResponse { answer, feature, program_feature } = response.into_inner();
+    let record = answer.ok_or(PeerRecordError::Unknown)?;
+    // A peer of release 0.3.0 names no founding, and answers from its records whatever the caller's founding is.
+    let has_cluster =
+        matches!(record, Answer::Remembered(_) | Answer::NeverSeen(pb::NeverSeen { has_cluster: true }));
+    let theirs = named.or((has_cluster && program_feature == 0).then(Founding::default));
+    let other_founding = theirs.filter(|theirs| member.founding().is_some_and(|own| own != *theirs));
+    Ok(PeerAnswer { record, feature, program_feature: program_feature.max(feature), other_founding })
 }

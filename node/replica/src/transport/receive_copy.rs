@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use coffer_proto::internal::v1::copy_step::Step;
 use coffer_proto::internal::v1::{CopyAnswer, CopyStep, RecordVote};
 use coffer_storage::raft::wire;
-use coffer_storage::{CopyReceiver, StorageError};
+use coffer_storage::{CopyReceiver, Engine, Replacement, StorageError};
 use metrics::counter;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
@@ -29,9 +29,35 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 /// How many answers can be queued until gRPC takes them.
 const QUEUED_ANSWERS: usize = 16;
 
-/// One attempt of a leader to send a copy to this member.
+/// Who installs a copy.
+pub(super) enum Destination {
+    /// The Raft of a serving member, which takes copies only from its leader.
+    Raft(Arc<Serving>),
+    /// A starting member that has requested the copy from any peer, because its databases are damaged.
+    Replacement(Arc<Replacement>),
+}
+
+impl Destination {
+    fn engine(&self) -> &Arc<Engine> {
+        match self {
+            Self::Raft(serving) => &serving.engine,
+            Self::Replacement(replacement) => replacement.engine(),
+        }
+    }
+
+    /// Whether member `from` may begin a copy with `vote`.
+    fn accepts(&self, from: u64, vote: &RecordVote) -> bool {
+        match self {
+            Self::Raft(serving) => vote.committed && vote.member_id == from && vote.term >= serving.term(),
+            // A copy that a leader's Raft sends of its own accord would interrupt the requested one.
+            Self::Replacement(_) => !vote.committed,
+        }
+    }
+}
+
+/// One attempt of a peer, usually the leader, to send a copy to this member.
 pub(super) struct IncomingCopy {
-    serving: Arc<Serving>,
+    destination: Destination,
     /// The leader's member id.
     from: u64,
     /// The leader's vote, from the `Start` step.
@@ -51,16 +77,15 @@ impl IncomingCopy {
     /// interrupt its successor's copy.
     ///
     /// # Errors
-    /// No step arrives, or the first step is not a `Start` with a committed vote for `from` in this member's term or a
-    /// later one.
+    /// No step arrives, or the first step is not a `Start` with a vote that the `destination` accepts.
     pub async fn accept(
-        serving: Arc<Serving>,
+        destination: Destination,
         from: u64,
         mut steps: Streaming<CopyStep>,
     ) -> Result<Self, Status> {
         match next(&mut steps).await? {
-            Step::Start(vote) if vote.committed && vote.member_id == from && vote.term >= serving.term() => {
-                Ok(Self { serving, from, vote, steps })
+            Step::Start(vote) if destination.accepts(from, &vote) => {
+                Ok(Self { destination, from, vote, steps })
             }
             _ => Err(Status::failed_precondition("a copy must begin with the vote of the current leader")),
         }
@@ -95,7 +120,7 @@ impl IncomingCopy {
     /// contains this member's vote.
     async fn receive(&mut self, answers: &mut Answers, cancel: &CancellationToken) -> Result<(), Status> {
         let began = Instant::now();
-        let engine = self.serving.engine.clone();
+        let engine = self.destination.engine().clone();
         let mut receiver = answers.on_thread(move || CopyReceiver::open(&engine)).await?;
         // `accept` has already read the `Start` step, which still needs its answer.
         let mut step = Step::Start(self.vote);
@@ -109,7 +134,8 @@ impl IncomingCopy {
             // Only the answer to `Start` has a state. Add the last applied entry, from which the leader sees whether
             // this member needs a copy at all.
             if answer.state.is_some() {
-                answer.applied = self.serving.engine.databases().applied().as_ref().map(wire::log_id_to_pb);
+                answer.applied =
+                    self.destination.engine().databases().applied().as_ref().map(wire::log_id_to_pb);
             }
             // Cancellation takes effect only between steps, so the slot is never released while a thread still writes.
             let exchange = async {
@@ -120,10 +146,21 @@ impl IncomingCopy {
                 || Status::aborted("a newer attempt has replaced this copy, or this member is stopping");
             step = cancel.run_until_cancelled(exchange).await.ok_or_else(cancelled)??;
         };
-        check_header(&header, self.from).map_err(Status::invalid_argument)?;
+        if let Destination::Raft(_) = self.destination {
+            check_header(&header, self.from).map_err(Status::invalid_argument)?;
+        }
         let (vote, snapshot) = answers.on_thread(move || receiver.finish(&header)).await?;
         counter!(SNAPSHOTS_RECEIVED, "outcome" => "staged").increment(1);
-        let vote = answers.during(install(&self.serving.raft, vote, snapshot, began)).await?;
+        let vote = match &self.destination {
+            Destination::Raft(serving) => {
+                answers.during(install(&serving.raft, vote, snapshot, began)).await?
+            }
+            Destination::Replacement(replacement) => {
+                let replacement = replacement.clone();
+                answers.on_thread(move || replacement.install(&vote, &snapshot)).await?;
+                self.vote
+            }
+        };
         cancel
             .run_until_cancelled(answers.send(CopyAnswer { vote: Some(vote), ..CopyAnswer::default() }))
             .await;

@@ -3,11 +3,15 @@
 //! The receiver checks this metadata, so that a call which a wrong address has led to another member or another replica
 //! set is refused.
 
+use coffer_proto::founding::Founding;
 use coffer_proto::wire::{CLUSTER_ID_METADATA, FROM_METADATA, TO_METADATA};
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 use crate::member::MemberIdentity;
+
+/// Present if the caller remembers a vote of the called member, whose data directory therefore can't rightly be empty.
+const REMEMBERED_METADATA: &str = "coffer-remembered";
 
 /// The metadata for calls from this member to one other member.
 #[derive(Clone, Debug)]
@@ -15,6 +19,8 @@ pub struct Route {
     cluster_id: MetadataValue<Ascii>,
     from: MetadataValue<Ascii>,
     to: MetadataValue<Ascii>,
+    founding: Option<Founding>,
+    remembers_callee: bool,
 }
 
 /// Why the metadata of an incoming call was refused.
@@ -52,7 +58,24 @@ impl Route {
     pub fn new(identity: &MemberIdentity, to: u64) -> Self {
         let cluster_id = MetadataValue::try_from(identity.cluster_id.as_str())
             .expect("a cluster id is a UUID, so it is printable ASCII");
-        Self { cluster_id, from: MetadataValue::from(identity.member_id.0), to: MetadataValue::from(to) }
+        let from = MetadataValue::from(identity.member_id.0);
+        Self { cluster_id, from, to: MetadataValue::from(to), founding: None, remembers_callee: false }
+    }
+
+    /// Names the caller's founding, if the caller belongs to one.
+    #[must_use]
+    pub fn of_founding(self, founding: Option<Founding>) -> Self {
+        Self { founding, ..self }
+    }
+
+    /// Says whether the caller remembers a vote of the called member.
+    pub(crate) fn remembering_callee(self, remembers_callee: bool) -> Self {
+        Self { remembers_callee, ..self }
+    }
+
+    /// Whether the caller of an incoming call remembers a vote of this member.
+    pub(super) fn is_remembered(metadata: &MetadataMap) -> bool {
+        metadata.contains_key(REMEMBERED_METADATA)
     }
 
     /// Wraps `message` in a request that has this route in its metadata.
@@ -62,6 +85,10 @@ impl Route {
         metadata.insert(CLUSTER_ID_METADATA, self.cluster_id.clone());
         metadata.insert(FROM_METADATA, self.from.clone());
         metadata.insert(TO_METADATA, self.to.clone());
+        self.founding.iter().for_each(|founding| founding.add_to(metadata));
+        if self.remembers_callee {
+            metadata.insert(REMEMBERED_METADATA, MetadataValue::from_static("1"));
+        }
         request
     }
 

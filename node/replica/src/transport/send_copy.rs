@@ -110,7 +110,7 @@ impl Attempt {
 
     /// Sends member `receiver` the databases that it lacks according to its saved `state`, except the admin database.
     /// Returns the copy, which is then ready for `finish`.
-    async fn send_databases(
+    pub async fn send_databases(
         &self,
         member: &Member,
         receiver: u64,

@@ -14,8 +14,11 @@
 
 use std::sync::Arc;
 
+use coffer_proto::founding::Founding;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_server::Raft as RaftRpc;
+use coffer_proto::internal::v1::recall_response::Answer;
+use coffer_storage::FEATURE;
 use coffer_storage::raft::{TypeConfig, Vote};
 use futures::stream::BoxStream;
 use openraft::raft::VoteRequest;
@@ -24,10 +27,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::receive_copy::IncomingCopy;
+use super::receive_copy::{Destination, IncomingCopy};
 use super::route::{Route, RouteError};
-use super::{convert, receive_append, receive_snapshot, stored_votes};
+use super::{convert, receive_append, receive_snapshot, requested_copy, stored_votes};
 use crate::condition::NotServing;
+use crate::founding::Expulsion;
 use crate::leadership::read_raft_state;
 use crate::member::Member;
 use crate::serving::Serving;
@@ -54,9 +58,40 @@ impl RaftService {
         Self { member, snapshots: SnapshotSlot::default() }
     }
 
-    /// Checks that the call is addressed to this member, and returns the caller's member id.
+    /// Checks that the call is addressed to this member and comes from its founding, and returns the caller's member id. A serving member that
+    /// belongs to no replica set joins the caller's founding.
     fn admit<T>(&self, request: &Request<T>) -> Result<u64, Status> {
-        admit(&self.member, request)
+        self.admit_joining(request, true)
+    }
+
+    /// Admits a candidate. A member that belongs to no replica set votes only in the first election, whose candidates have nothing in their logs
+    /// but the first membership. In any later election its directory may have been emptied, and its vote could elect a member that lacks
+    /// acknowledged writes.
+    fn admit_candidate(&self, request: &Request<pb::VoteRequest>) -> Result<u64, Status> {
+        self.admit_joining(request, request.get_ref().last_log_id.is_none_or(|id| id.index == 0))
+    }
+
+    /// Does the work of [`Self::admit`]. Unless it `may_join`, a member that belongs to no replica set refuses the call.
+    fn admit_joining<T>(&self, request: &Request<T>, may_join: bool) -> Result<u64, Status> {
+        let from = admit(&self.member, request)?;
+        // Only a member that belongs to a replica set makes Raft's calls, so a caller without a founding runs release 0.3.0 or earlier.
+        let theirs = Founding::from_metadata(request.metadata()).unwrap_or_default();
+        let own = match self.member.founding() {
+            Some(own) => own,
+            None => {
+                self.serving()?;
+                // The rollback check misses an emptied directory if the peers that have answered were emptied too.
+                if Route::is_remembered(request.metadata()) {
+                    self.member.expel(Expulsion::Emptied { peer: from });
+                    return Err(Status::unavailable("this member has lost its data directory"));
+                }
+                if !may_join {
+                    return Err(Status::unavailable("this member has no data, and waits for a leader"));
+                }
+                self.member.join_founding(theirs).map_err(|error| stopped(&error))?
+            }
+        };
+        if own == theirs { Ok(from) } else { Err(other_founding(own)) }
     }
 
     /// Returns the running Raft and engine, or `UNAVAILABLE` with the reason if this member is not serving.
@@ -113,8 +148,22 @@ impl RaftService {
 ///
 /// # Errors
 /// `PERMISSION_DENIED` if the metadata is missing or names another replica set. `FAILED_PRECONDITION` if the call is
-/// for another member, or the caller has this member's id.
+/// for another member, the caller has this member's id, or the caller belongs to another founding.
 pub fn admit<T>(member: &Member, request: &Request<T>) -> Result<u64, Status> {
+    let from = check_route(member, request)?;
+    match member.founding().zip(Founding::from_metadata(request.metadata())) {
+        Some((own, theirs)) if own != theirs => Err(other_founding(own)),
+        _ => Ok(from),
+    }
+}
+
+/// The refusal of a caller that doesn't belong to this member's founding, `own`.
+fn other_founding(own: Founding) -> Status {
+    Status::failed_precondition(format!("this member belongs to another replica set with the same id, {own}"))
+}
+
+/// Does the checks of [`admit`], apart from that of the founding.
+fn check_route<T>(member: &Member, request: &Request<T>) -> Result<u64, Status> {
     Route::check(member.identity(), request.metadata()).map_err(|error| {
         tracing::warn!(%error, "a call between members was refused");
         refuse(&error)
@@ -153,7 +202,7 @@ impl RaftRpc for RaftService {
     /// Answers a candidate's request for this member's vote, and adds this member's stamp. A refused vote is `Ok` too,
     /// with `granted: false`.
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
-        let from = self.admit(&request)?;
+        let from = self.admit_candidate(&request)?;
         let serving = self.serving()?;
         // A transfer overrides the lease only if this member follows the leader that ordered it, which the own vote
         // shows. The read gives `None` if this member is stopping or Raft has stopped, and the request then counts as
@@ -173,7 +222,7 @@ impl RaftRpc for RaftService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteResponse>, Status> {
-        let from = self.admit(&request)?;
+        let from = self.admit_candidate(&request)?;
         let serving = self.serving()?;
         let request = self.vote_request(from, request.get_ref(), None)?;
         let response = serving.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
@@ -204,8 +253,22 @@ impl RaftRpc for RaftService {
         let from = self.admit(&request)?;
         // Validate the leader's vote before cancelling the current transfer, so that a deposed leader can't interrupt
         // its successor's copy.
-        let copy = IncomingCopy::accept(self.serving()?, from, request.into_inner()).await?;
+        let destination = match self.member.replacement() {
+            Some(replacement) => Destination::Replacement(replacement),
+            None => Destination::Raft(self.serving()?),
+        };
+        let copy = IncomingCopy::accept(destination, from, request.into_inner()).await?;
         Ok(Response::new(copy.spawn(self.snapshots.busy.clone(), self.replace_snapshot())))
+    }
+
+    /// Sends a copy of the databases to a starting member whose own are damaged, and returns when that member has installed the copy.
+    async fn request_copy(
+        &self,
+        request: Request<pb::RequestCopyRequest>,
+    ) -> Result<Response<pb::RequestCopyResponse>, Status> {
+        let from = self.admit(&request)?;
+        requested_copy::send(&self.member, &*self.serving()?, from, request.get_ref().min_index).await?;
+        Ok(Response::new(pb::RequestCopyResponse {}))
     }
 
     /// Returns the next chunks of a *source snapshot* (an "export" in the protocol): the frozen state of one database,
@@ -289,17 +352,32 @@ impl RaftRpc for RaftService {
     /// this one is answered before this member serves, so that a cold start doesn't deadlock.
     ///
     /// The answer is the caller's highest stamp, or `NeverSeen` if none is recorded, or `StillSealed` while this
-    /// member's log, which has the records, is not open.
+    /// member's log, which has the records, is not open. The records say nothing about a caller of another founding, who gets
+    /// `OtherFounding`. The response's metadata names this member's founding.
     async fn recall(
         &self,
         request: Request<pb::RecallRequest>,
     ) -> Result<Response<pb::RecallResponse>, Status> {
-        let from = self.admit(&request)?;
+        let from = check_route(&self.member, &request)?;
         let about = request.get_ref().member_id;
         if about != from {
             return Err(Status::failed_precondition("a member may ask only for the record about itself"));
         }
-        Ok(Response::new(self.member.peer_record(about).into()))
+        // The record is read before the founding, which is known no later than the record.
+        let record = self.member.peer_record(about);
+        let own = self.member.founding();
+        let answer = match own.zip(Founding::from_metadata(request.metadata())) {
+            Some((own, theirs)) if own != theirs => {
+                self.member.hear_founding(from, theirs);
+                Answer::OtherFounding(pb::OtherFounding {})
+            }
+            _ => record.into(),
+        };
+        let feature = self.member.offered_features().version();
+        let mut response =
+            Response::new(pb::RecallResponse { answer: Some(answer), feature, program_feature: FEATURE });
+        own.iter().for_each(|own| own.add_to(response.metadata_mut()));
+        Ok(response)
     }
 }
 

@@ -35,7 +35,7 @@ pub type StoredVotes = BoxStream<'static, Option<LeaderId>>;
 pub fn stored_votes(member: &Member, target: u64, address: &str) -> StoredVotes {
     let link = Link {
         channel: member.peer_channel(target, address).ok(),
-        route: Route::new(member.identity(), target),
+        route: member.route(target),
         open: None,
         retry_at: Instant::now(),
     };

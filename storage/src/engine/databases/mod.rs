@@ -59,8 +59,8 @@ use crate::{
     },
     error::StorageError,
     instance::{
-        DatabaseInstance, DatabaseKeys, OpenKind, Opener, Remains, TenantHalf, live::end_manual_compactions,
-        opener::remove_tree,
+        DamageRecord, DatabaseInstance, DatabaseKeys, OpenKind, Opener, Remains, TenantHalf,
+        live::end_manual_compactions, opener::remove_tree, tables::check_tables,
     },
     raft_types::LogId,
 };
@@ -77,6 +77,7 @@ pub struct Databases {
     keyring: Keyring,
     log: LogStore,
     space: DiskSpace,
+    damage_record: Arc<DamageRecord>,
     map: RwLock<DatabaseMap>,
     publication: Publication,
     /// The log index of the last checkpoint: the effects of all entries up to this index are in files.
@@ -120,6 +121,7 @@ impl Databases {
             keyring: keyring.clone(),
             log: log.clone(),
             space: DiskSpace::new(options, log),
+            damage_record: Arc::new(DamageRecord::read(options, keyring)),
             map: RwLock::default(),
             publication: Publication::default(),
             checkpoint: AtomicU64::new(0),
@@ -157,6 +159,20 @@ impl Databases {
 
     pub(crate) fn log(&self) -> &LogStore {
         &self.log
+    }
+
+    /// The damaged databases that belong to no tenant.
+    pub fn damage_record(&self) -> &DamageRecord {
+        &self.damage_record
+    }
+
+    /// The end of the entries that must have been applied according to the keystore. Keys are durably created and
+    /// destroyed by the entry that creates or drops their database, which may be its only remaining effect. Without it,
+    /// the databases would not match any consistent state.
+    pub(crate) fn keystore_end(&self) -> u64 {
+        let created = self.keyring.databases().into_iter().filter(|id| *id != ADMIN).map(|id| id.0);
+        let dropped = self.keyring.tombstones().into_iter().map(|(_, log_index)| log_index);
+        created.chain(dropped).chain(self.keyring.last_conversion()).max().map_or(0, |index| index + 1)
     }
 
     /// The member's data directory.
@@ -327,8 +343,8 @@ impl Databases {
     ///
     /// # Errors
     /// `DatabaseNotFound` if the database does not exist; `Locked` if it is a tenant's database that is locked or
-    /// damaged. Any other failure to open a database also stops this member, except that a tenant's database is marked
-    /// as damaged instead.
+    /// damaged. Any other failure to open a database also stops this member, unless the database is a tenant's or is
+    /// corrupted, and so is marked as damaged instead.
     pub(crate) fn instance(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
         loop {
             let slot = self.map().get(id)?;
@@ -382,7 +398,10 @@ impl Databases {
                     lock.damage.record(error);
                     return Err(lock.refusal());
                 }
-                self.log.fail(&format!("open a database: {error}"));
+                // Other damage is in the damage record, and stops the member only if an entry needs the database.
+                if !error.is_corruption() {
+                    self.log.fail(&format!("open a database: {error}"));
+                }
             }
             reopened.map(Some)
         })
@@ -467,13 +486,20 @@ impl Databases {
     }
 
     /// Opens the RocksDB instance of a database that belongs to no tenant, in the live generation and with its keys
-    /// from the keyring. With `create`, a missing database is created.
+    /// from the keyring. With `create`, a missing database is created. Missing or corrupted files are noted in the damage record.
     pub(crate) fn open_instance(
         &self,
         id: DatabaseId,
         create: bool,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
-        self.open_with(id, TenantHalf::default(), create)
+        self.open_with(id, TenantHalf::default(), create).inspect_err(|error| {
+            if error.is_corruption()
+                || error.is_bad_sector()
+                || matches!(error, StorageError::RolledBack { .. })
+            {
+                self.damage_record.note(id, error);
+            }
+        })
     }
 
     /// Opens the RocksDB instance of a database in the live generation. `tenant` holds the tenant's key, which the
@@ -488,7 +514,12 @@ impl Databases {
         let keys = DatabaseKeys { keyring: self.keyring.clone(), database: id, tenant: tenant.clone() };
         let dir = self.dir(id);
         let db = self.opener.open(kind, &dir, Arc::new(keys), create)?;
-        Ok(Arc::new(DatabaseInstance::new(id, &dir, db, &self.opener)?.with_half(tenant)))
+        check_tables(&self.opener, &db, &dir)?;
+        let instance = DatabaseInstance::new(id, &dir, db, &self.opener)?.with_half(tenant);
+        Ok(Arc::new(match kind {
+            OpenKind::Database => instance.with_damage_record(self.damage_record.clone()),
+            OpenKind::TenantDatabase | OpenKind::Log => instance,
+        }))
     }
 }
 

@@ -12,9 +12,12 @@ use coffer_commands::monitor::Monitor;
 use coffer_keys::rotation::Rotator;
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
+use coffer_replica::addresses::set_addresses;
 use coffer_replica::{
-    Deadline, Gate, Member, Permit, ServiceError, Serving, detached, membership, state_hash, transfer,
+    Deadline, Gate, Member, Permit, ServiceError, Serving, detached, finish_upgrade, membership, state_hash,
+    transfer,
 };
+use coffer_storage::Features;
 use tokio::time::timeout_at;
 use tonic::{Request, Response, Status};
 
@@ -136,7 +139,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        observed("Status", async {
+        let mut response = observed("Status", async {
             let mut status = status::status(&self.rotator, self.monitor.usage());
             status.warnings.extend(self.access.stragglers());
             if !self.access.permits(caller(request.extensions())?, Right::Status, Resource::SET) {
@@ -146,7 +149,9 @@ impl Admin for AdminService {
             status.warnings.extend(failure.map(|failure| format!("can't log in: {}", failure.0)));
             Ok(status)
         })
-        .await
+        .await?;
+        self.member.founding().iter().for_each(|founding| founding.add_to(response.metadata_mut()));
+        Ok(response)
     }
 
     async fn keys(&self, _request: Request<v1::KeysRequest>) -> Result<Response<v1::KeysResponse>, Status> {
@@ -177,6 +182,39 @@ impl Admin for AdminService {
             };
             let (time_ms, was_in_doubt) = self.change(&deadline, confirm).await?;
             Ok(coffer_proto::message!(v1::ConfirmTimeResponse { time_ms, was_in_doubt }))
+        })
+        .await
+    }
+
+    async fn set_member_addresses(
+        &self,
+        request: Request<v1::SetMemberAddressesRequest>,
+    ) -> Result<Response<v1::SetMemberAddressesResponse>, Status> {
+        observed("SetMemberAddresses", async {
+            let deadline = self.deadline(&request)?;
+            let member = self.member.clone();
+            let addresses = request.into_inner().addresses.into_iter().collect();
+            let set = |serving: Arc<Serving>| async move {
+                set_addresses(&member, &serving, addresses, deadline).await
+            };
+            let members = self.change(&deadline, set).await?;
+            Ok(coffer_proto::message!(v1::SetMemberAddressesResponse { members }))
+        })
+        .await
+    }
+
+    async fn finish_upgrade(
+        &self,
+        request: Request<v1::FinishUpgradeRequest>,
+    ) -> Result<Response<v1::FinishUpgradeResponse>, Status> {
+        observed("FinishUpgrade", async {
+            let deadline = self.deadline(&request)?;
+            let member = self.member.clone();
+            let finish =
+                |serving: Arc<Serving>| async move { finish_upgrade(&member, &serving, &deadline).await };
+            let was_held = self.change(&deadline, finish).await?;
+            let release_in_force = Features::OWN.release().to_owned();
+            Ok(coffer_proto::message!(v1::FinishUpgradeResponse { release_in_force, was_held }))
         })
         .await
     }

@@ -11,6 +11,7 @@ use coffer_proto::v1;
 use coffer_proto::v1::MemberState;
 use coffer_replica::Serving;
 use coffer_replica::membership::members;
+use coffer_storage::Features;
 
 /// The status; answered in every state of the member.
 pub fn status(rotator: &Rotator, usage: Usage) -> v1::StatusResponse {
@@ -145,6 +146,17 @@ fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
     status.last_log_index = raft.last_index().unwrap_or(status.last_log_index);
     status.committed_index = raft.committed_index().unwrap_or(status.committed_index);
     serving.reported_features().release().clone_into(&mut status.release_in_force);
+    let held = serving.log.peer_memory().own_features();
+    if held != Features::OWN {
+        status.warnings.push(match serving.reported_features() == Features::OWN {
+            true => "the upgrade is finished: remove cluster.hold_release from this member's configuration"
+                .to_owned(),
+            false => format!(
+                "this member holds release {} in force, until `coffer member finish-upgrade`",
+                held.release()
+            ),
+        });
+    }
     status.applied_index = serving.engine.databases().applied().map_or(0, |id| id.index);
     status.checkpoint_index = serving.engine.databases().checkpoint_index();
     status.members = members(raft.membership());

@@ -134,6 +134,13 @@ impl Raft for FakePeer {
         Ok(Response::new(pb::TransferLeaderResponse { accepted: false }))
     }
 
+    async fn request_copy(
+        &self,
+        _: Request<pb::RequestCopyRequest>,
+    ) -> Result<Response<pb::RequestCopyResponse>, Status> {
+        Err(Status::unimplemented("the fake peer has no databases"))
+    }
+
     async fn recall(&self, _: Request<pb::RecallRequest>) -> Result<Response<pb::RecallResponse>, Status> {
         Ok(Response::new(pb::RecallResponse::default()))
     }

@@ -1,0 +1,158 @@
+//! Damaged files of databases that belong to no tenant.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use bson::doc;
+use coffer_keyring::DatabaseId;
+use coffer_replica::{Concern, Span};
+use coffer_storage::ADMIN;
+
+use super::tenants::{count, eventually, insert, set_rule};
+use super::{ReplicaSet, TIMEOUT, TestMember, limits, until};
+use crate::exit::Exit;
+
+const DOCUMENTS: i32 = 200;
+
+/// `members` members that have the databases `shop` and `other` in table files. Returns the id of `shop` too.
+async fn start_with_tables(members: u64, scrub_interval: Span) -> (ReplicaSet, DatabaseId) {
+    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    set.config.storage.scrub_interval = scrub_interval;
+    set.elect(members).await;
+    let client = set.client();
+    let documents = (0..DOCUMENTS)
+        .map(|id| doc! { "_id": id, "text": format!("{:x}", rand::random::<u128>()).repeat(8) });
+    insert(&client, "shop", documents.collect()).await;
+    insert(&client, "other", vec![doc! {}]).await;
+    let last = set.leader().await.last_index();
+    set.applied_everywhere(last).await;
+    for member in &set.members {
+        member.serving().engine.databases().last_checkpoint(Instant::now() + TIMEOUT).unwrap();
+    }
+    let shop = set.leader().await.serving().engine.databases().id("shop").unwrap();
+    (set, shop)
+}
+
+/// The largest table file of a database in the first generation.
+fn table(set: &ReplicaSet, member: u64, database: DatabaseId) -> PathBuf {
+    let files = fs::read_dir(set.data_dir(member).join(format!("data/1/{:016x}", database.0))).unwrap();
+    let tables = files
+        .map(|file| file.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|end| end == "sst"));
+    tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap()
+}
+
+/// Changes a byte of the first block in place, as a failing disk would.
+fn flip(path: &Path) {
+    use std::os::unix::fs::FileExt;
+    let file = fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, 200).unwrap();
+    file.write_all_at(&[!byte[0]], 200).unwrap();
+}
+
+fn cut(path: &Path) {
+    let file = fs::OpenOptions::new().write(true).open(path).unwrap();
+    file.set_len(file.metadata().unwrap().len() - 10).unwrap();
+}
+
+fn delete(path: &Path) {
+    fs::remove_file(path).unwrap();
+}
+
+/// Waits until a member ends to repair itself, and starts the member again as `cofferd` would.
+async fn let_repair(set: &mut ReplicaSet, id: u64) {
+    assert_eq!(set.member(id).until_ended().await, Exit::Storage);
+    set.kill(id);
+    let member = set.start_member(id).await;
+    assert_eq!(member.serving().keyring.generation().0, 2);
+    assert!(!is_damaged(member) && !set.data_dir(id).join("damaged.json").exists());
+}
+
+fn is_damaged(member: &TestMember) -> bool {
+    !member.serving().engine.databases().damage_record().damaged().is_empty()
+}
+
+/// Makes `id` the leader, and reads every document from it.
+async fn check_whole(set: &ReplicaSet, id: u64, documents: i32) {
+    eventually(async || set.client().admin().transfer_leader(Some(id)).await).await;
+    assert_eq!(scan(set).await.unwrap(), documents);
+    assert_eq!(count(&set.client(), "other").await.unwrap(), 1);
+}
+
+async fn scan(set: &ReplicaSet) -> coffer_client::Result<i32> {
+    let command = doc! { "count": "c", "query": { "text": { "$exists": true } } };
+    Ok(set.client().database("shop").run_command(&command).await?.get_i32("n").unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_reads_a_flipped_byte_hands_over_and_repairs_itself() {
+    let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
+    // The restart empties the cache, which has the blocks as they were written.
+    set.kill(1);
+    flip(&table(&set, 1, shop));
+    set.start_member(1).await;
+    eventually(async || set.client().admin().transfer_leader(Some(1)).await).await;
+
+    assert_eq!(scan(&set).await.unwrap(), DOCUMENTS, "the driver retries on the next leader");
+    insert(&set.client(), "shop", vec![doc! { "text": "during the repair" }]).await;
+    let_repair(&mut set, 1).await;
+    check_whole(&set, 1, DOCUMENTS + 1).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_scrub_finds_damage_in_the_admin_database_and_the_copy_brings_the_tenants_too() {
+    let (mut set, _) = start_with_tables(3, Span::millis(1000)).await;
+    set_rule(&set.client()).await;
+    insert(&set.client(), "acme_orders", vec![doc! {}]).await;
+    let id = set.follower().await.id;
+    flip(&table(&set, id, ADMIN));
+    let_repair(&mut set, id).await;
+    check_whole(&set, id, DOCUMENTS).await;
+    assert_eq!(eventually(async || count(&set.client(), "acme_orders").await).await, 1);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_or_shortened_table_is_noticed_at_the_start() {
+    let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
+    for (id, database, damage) in [(1, shop, delete as fn(&Path)), (2, shop, cut), (3, ADMIN, delete)] {
+        set.kill(id);
+        damage(&table(&set, id, database));
+        set.launch(id).await;
+        let_repair(&mut set, id).await;
+        check_whole(&set, id, DOCUMENTS).await;
+    }
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_member_stays_while_the_majority_needs_it() {
+    let (mut set, shop) = start_with_tables(3, Span::millis(1000)).await;
+    eventually(async || set.client().admin().transfer_leader(Some(1)).await).await;
+    set.kill(3);
+    flip(&table(&set, 1, shop));
+    until("the leader's alert", || async { set.member(1).has_alert("database_damaged") }).await;
+    assert!(set.member(1).member.condition().reason.contains("waits until a healthy majority"));
+    until("a healthy leader", || async { set.member(2).serving().is_leader() }).await;
+    insert(&set.client(), "shop", vec![doc! { "text": "with a damaged follower" }]).await;
+
+    set.start_member(3).await;
+    let_repair(&mut set, 1).await;
+    check_whole(&set, 1, DOCUMENTS + 1).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_member_reports_the_damage_and_serves_its_other_databases() {
+    let (mut set, shop) = start_with_tables(1, Span::millis(0)).await;
+    set.kill(1);
+    delete(&table(&set, 1, shop));
+    let member = set.start_member(1).await;
+    until("the concern", || async { member.member.has_concern(Concern::Damage) }).await;
+    assert!(member.member.condition().reason.contains("no other member"));
+    assert_eq!(count(&set.client(), "other").await.unwrap(), 1);
+    set.stop().await;
+}

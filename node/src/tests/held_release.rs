@@ -1,0 +1,47 @@
+//! A replica set that keeps the last release in force. `make upgrade` goes back to that release's programs.
+
+use bson::doc;
+use coffer_proto::founding::Founding;
+use coffer_proto::v1::FinishUpgradeRequest;
+use coffer_storage::Features;
+
+use super::tenants::{eventually, insert};
+use super::{ReplicaSet, limits};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_member_holds_the_older_release_until_the_upgrade_is_finished() {
+    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    "0.3.0".clone_into(&mut set.config.cluster.hold_release);
+    set.elect(3).await;
+    assert_eq!(
+        set.leader().await.member.founding(),
+        Some(Founding::default()),
+        "release 0.3.0 knows no other"
+    );
+
+    // Only member 3 still holds the release, and it is down while a member without the option leads.
+    set.config.cluster.hold_release.clear();
+    for id in [1, 2] {
+        set.kill(id);
+        set.start_member(id).await;
+        eventually(async || set.client().admin().transfer_leader(Some(id)).await).await;
+        insert(&set.client(), "shop", vec![doc! {}]).await;
+        let last = set.leader().await.last_index();
+        set.applied_everywhere(last).await;
+    }
+    set.kill(3);
+    insert(&set.client(), "shop", vec![doc! {}]).await;
+    let finish = async |set: &ReplicaSet| {
+        set.leader().await.admin().finish_upgrade(FinishUpgradeRequest::default()).await
+    };
+    let refused = finish(&set).await.unwrap_err();
+    assert!(refused.message().contains("member 3 does not respond"), "{refused:?}");
+    assert_eq!(set.leader().await.serving().features().release(), "0.3.0");
+
+    "0.3.0".clone_into(&mut set.config.cluster.hold_release);
+    set.start_member(3).await;
+    assert!(finish(&set).await.unwrap().into_inner().was_held);
+    assert_eq!(set.leader().await.serving().features(), Features::OWN);
+    assert!(!finish(&set).await.unwrap().into_inner().was_held);
+    set.stop().await;
+}

@@ -1,0 +1,63 @@
+//! Looks for members of another founding: at the addresses of peers that give no vitals, and of members that a recovery has left behind.
+//! Members of different foundings refuse each other's calls, so without this search both replica sets could serve side by side.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use coffer_keys::Keys;
+use coffer_keys::alerts::AlertKind;
+use coffer_replica::Serving;
+use futures::future::join_all;
+use tokio::task::JoinSet;
+
+use super::round::Round;
+
+/// The least time between two searches.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct FoundingSearch {
+    /// The running search. It has a task of its own, because dead addresses would delay the next round.
+    running: JoinSet<()>,
+    began: Option<Instant>,
+}
+
+impl FoundingSearch {
+    /// Starts a search, unless the last one is running or recent.
+    pub(super) fn take(&mut self, keys: &Arc<Keys>, serving: &Serving, round: &Round) {
+        while self.running.try_join_next().is_some() {}
+        if !self.running.is_empty() || self.began.is_some_and(|began| began.elapsed() < INTERVAL) {
+            return;
+        }
+        let member = &keys.member;
+        let peers = member.peers();
+        let mut suspects = serving.log.lost_members();
+        // A new member may have taken over the machine of a lost one.
+        suspects.retain(|_, address| {
+            *address != member.identity().address && !peers.values().any(|known| known == address)
+        });
+        suspects.extend(
+            peers
+                .into_iter()
+                .filter(|(id, _)| !round.vitals.contains_key(id) && !round.older_peers.contains(id)),
+        );
+        self.began = Some(Instant::now());
+        self.running.spawn(search(keys.clone(), suspects));
+    }
+}
+
+async fn search(keys: Arc<Keys>, suspects: BTreeMap<u64, String>) {
+    let member = &keys.member;
+    let compare = |(id, address): (u64, String)| async move {
+        let theirs = member.compare_foundings(id, member.dialled(id, &address)).await?;
+        Some((
+            id.to_string(),
+            format!("member {id} at {address} belongs to another replica set with the same id, {theirs}"),
+        ))
+    };
+    let found: Vec<(String, String)> =
+        join_all(suspects.into_iter().map(compare)).await.into_iter().flatten().collect();
+    found.iter().for_each(|(id, text)| keys.alerts.raise(AlertKind::OtherFounding, id, text));
+    keys.alerts.retain(AlertKind::OtherFounding, &Vec::from_iter(found.iter().map(|(id, _)| id.as_str())));
+}
