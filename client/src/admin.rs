@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::v1::admin_client::AdminClient;
 use coffer_proto::v1::{
-    AddMemberRequest, ConfirmTimeRequest, ConfirmTimeResponse, KeysRequest, KeysResponse, Member,
-    PromoteMemberRequest, RemoveMemberRequest, StateHashRequest, StateHashResponse, StatusResponse,
-    TransferLeaderRequest,
+    AddMemberRequest, ConfirmTimeRequest, ConfirmTimeResponse, FinishUpgradeRequest, FinishUpgradeResponse,
+    KeysRequest, KeysResponse, Member, PromoteMemberRequest, RemoveMemberRequest, SetMemberAddressesRequest,
+    StateHashRequest, StateHashResponse, StatusResponse, TransferLeaderRequest,
 };
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use futures::future::join_all;
@@ -20,7 +20,7 @@ use crate::member_call::member_error;
 use crate::monitoring::Monitoring;
 use crate::operation::Plan;
 use crate::topology::{best_informed, normalize};
-use crate::{EndpointFailure, Result};
+use crate::{EndpointFailure, Error, MemberFounding, Result};
 
 /// Time limit of one status call, which reads memory only.
 const STATUS_LIMIT: Duration = Duration::from_secs(3);
@@ -34,7 +34,7 @@ pub struct MemberReport {
     pub status: Result<StatusResponse, EndpointFailure>,
 }
 
-/// Calls about members rather than documents. All of them fail as [`crate::Error`] describes.
+/// Calls about members rather than documents. All of them fail as [`Error`] describes.
 #[derive(Clone, Debug)]
 pub struct Admin {
     caller: Arc<Caller>,
@@ -58,7 +58,7 @@ impl Admin {
     /// The status of one member. Sealed members answer too. Not retried.
     ///
     /// # Errors
-    /// [`crate::Error::Unreachable`] if it does not answer.
+    /// [`Error::Unreachable`] if it does not answer.
     pub async fn status(&self, endpoint: &str) -> Result<StatusResponse> {
         let address = normalize(endpoint)?;
         let limit = self.caller.options.deadline.min(STATUS_LIMIT);
@@ -81,11 +81,12 @@ impl Admin {
                 break;
             }
             reports.extend(join_all(new.into_iter().map(|endpoint| self.report(endpoint))).await);
+            let mut topology = self.caller.topology();
             let answers: Vec<_> = reports
                 .iter()
+                .filter(|report| topology.foundings.rivalry(&report.endpoint).is_none())
                 .filter_map(|report| Some((report.endpoint.clone(), report.status.as_ref().ok()?.clone())))
                 .collect();
-            let mut topology = self.caller.topology();
             for (address, status) in &answers {
                 topology.observe(address, status);
             }
@@ -94,6 +95,14 @@ impl Admin {
             }
         }
         reports
+    }
+
+    /// The founding in the last status that this client has received from `endpoint`, as by [`Admin::status_all`]. Makes
+    /// no call. `None` if there was no answer, or the member belongs to no replica set yet, is sealed, or runs release
+    /// 0.3.0.
+    pub fn founding(&self, endpoint: &str) -> Option<MemberFounding> {
+        let address = normalize(endpoint).ok()?;
+        self.caller.topology().foundings.of(&address)
     }
 
     async fn report(&self, endpoint: String) -> MemberReport {
@@ -105,7 +114,7 @@ impl Admin {
     /// The key hierarchy of one member, without key material. Not retried.
     ///
     /// # Errors
-    /// [`crate::Error::Sealed`] if the member is sealed.
+    /// [`Error::Sealed`] if the member is sealed.
     pub async fn keys(&self, endpoint: &str) -> Result<KeysResponse> {
         self.ask(endpoint, KeysRequest {}, |mut client, request| async move { client.keys(request).await })
             .await
@@ -115,7 +124,7 @@ impl Admin {
     /// through `at_least_index`. Not retried.
     ///
     /// # Errors
-    /// [`crate::Error::Unreachable`] if it does not answer in time.
+    /// [`Error::Unreachable`] if it does not answer in time.
     pub async fn state_hash(
         &self,
         endpoint: &str,
@@ -135,7 +144,7 @@ impl Admin {
     /// Transfers leadership to member `to`, or to the most up-to-date voter. Returns the id of the new leader.
     ///
     /// # Errors
-    /// [`crate::Error::Refused`] says why it is not possible.
+    /// [`Error::Refused`] says why it is not possible.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<u64> {
         let request = TransferLeaderRequest { to: to.unwrap_or_default() };
         let answer = self
@@ -148,7 +157,7 @@ impl Admin {
     /// `now_ms` is the time by a clock that the caller trusts, in milliseconds since 1970.
     ///
     /// # Errors
-    /// [`crate::Error::Refused`] if the members' clocks disagree with each other or with `now_ms`.
+    /// [`Error::Refused`] if the members' clocks disagree with each other or with `now_ms`.
     pub async fn confirm_time(&self, now_ms: i64) -> Result<ConfirmTimeResponse> {
         let request = coffer_proto::message!(ConfirmTimeRequest { time_ms: now_ms });
         self.lead(request, |mut client, request| async move { client.confirm_time(request).await }).await
@@ -157,7 +166,7 @@ impl Admin {
     /// Adds a member as a non-voting learner. Returns all members.
     ///
     /// # Errors
-    /// [`crate::Error::Refused`] says why it is not possible.
+    /// [`Error::Refused`] says why it is not possible.
     pub async fn add_member(&self, id: u64, address: &str) -> Result<Vec<Member>> {
         let request = AddMemberRequest { id, address: normalize(address)? };
         let answer =
@@ -168,7 +177,7 @@ impl Admin {
     /// Promotes a learner that has caught up to a voter. Returns all members.
     ///
     /// # Errors
-    /// [`crate::Error::Refused`] says why it is not possible.
+    /// [`Error::Refused`] says why it is not possible.
     pub async fn promote_member(&self, id: u64) -> Result<Vec<Member>> {
         let request = PromoteMemberRequest { id };
         let answer = self
@@ -180,13 +189,45 @@ impl Admin {
     /// Removes a member permanently. Returns the remaining members.
     ///
     /// # Errors
-    /// [`crate::Error::Refused`] says why it is not possible.
+    /// [`Error::Refused`] says why it is not possible.
     pub async fn remove_member(&self, id: u64) -> Result<Vec<Member>> {
         let request = RemoveMemberRequest { id };
         let answer = self
             .lead(request, |mut client, request| async move { client.remove_member(request).await })
             .await?;
         Ok(answer.members)
+    }
+
+    /// Changes the addresses of members, given as pairs of an id and `host:port`. Each member must already answer at its
+    /// new address. If the leader's own address has changed, the new one must be among the client's endpoints. Returns
+    /// all members.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if an address is invalid or an id is repeated. [`Error::Refused`] says why the change is not
+    /// possible.
+    pub async fn set_member_addresses(&self, addresses: &[(u64, String)]) -> Result<Vec<Member>> {
+        let mut request = SetMemberAddressesRequest::default();
+        for (id, address) in addresses {
+            if request.addresses.insert(*id, normalize(address)?).is_some() {
+                return Err(Error::Invalid(format!(
+                    "member {id} is given twice: give each member one address"
+                )));
+            }
+        }
+        let answer = self
+            .lead(request, |mut client, request| async move { client.set_member_addresses(request).await })
+            .await?;
+        Ok(answer.members)
+    }
+
+    /// Puts the leader's release in force, although members hold an older one with the option `cluster.hold_release`.
+    /// Afterwards, no member can go back to the older release.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] says why it is not possible.
+    pub async fn finish_upgrade(&self) -> Result<FinishUpgradeResponse> {
+        let request = FinishUpgradeRequest::default();
+        self.lead(request, |mut client, request| async move { client.finish_upgrade(request).await }).await
     }
 
     /// Calls the leader, without retries.

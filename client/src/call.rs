@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use coffer_proto::founding::Founding;
 use coffer_proto::v1::StatusResponse;
 use coffer_proto::v1::admin_client::AdminClient;
 use coffer_proto::v1::{MemberState, StatusRequest};
@@ -206,16 +207,45 @@ impl Caller {
         Ok(next)
     }
 
-    /// The member to try next; `None` if no leader is known.
+    /// The member to try next; `None` if no leader is known, or the member may belong to another founding.
     async fn pick(&self, route: Route, trail: &mut Trail, left: Duration) -> Option<String> {
-        if route == Route::Any {
-            return Some(self.topology().any());
+        let began = Instant::now();
+        let known = match route {
+            Route::Any => Some(self.topology().any()),
+            Route::Leader => self.topology().leader(),
+        };
+        let address = match known {
+            Some(address) => address,
+            None => self.discover(trail, left).await?,
+        };
+        let left = left.saturating_sub(began.elapsed());
+        self.check_founding(&address, trail, left).await.then_some(address)
+    }
+
+    /// Returns whether a call may go to `address`. A member of another founding accepts calls, because it has the same
+    /// cluster id. So this queries the status of a member that has not answered one since its last failure.
+    async fn check_founding(&self, address: &str, trail: &mut Trail, left: Duration) -> bool {
+        if !self.topology().foundings.needs_check(address) {
+            return true;
         }
-        let known = self.topology().leader();
-        match known {
-            Some(leader) => Some(leader),
-            None => self.discover(trail, left).await,
+        let limit = try_budget(Share::Part, left, Some(self.options.connect_timeout + MIN_TRY));
+        let answer = self.status_of(address, limit).await;
+        let mut topology = self.topology();
+        match answer {
+            Ok(_) => match topology.foundings.rivalry(address) {
+                Some(reason) => trail.note(address, Standing::Other, reason),
+                None => return true,
+            },
+            // The call itself reports a refusal best, such as that of a failed login.
+            Err(Failure { verdict: Verdict::Final(_) | Verdict::Foreign(_), .. })
+                if topology.foundings.rivalry(address).is_none() =>
+            {
+                return true;
+            }
+            Err(failure) => trail.note(address, standing_after(&failure), failure.reason),
         }
+        topology.failed(address);
+        false
     }
 
     /// Asks every member who leads.
@@ -235,6 +265,7 @@ impl Caller {
         let limit = left.min(self.options.connect_timeout + MIN_TRY);
         let straggle = STRAGGLE + STRAGGLE_MORE * trail.count_discovery();
         let mut answers = self.ask_all(limit, straggle, &mut done.standings).await;
+        self.stay_with_founding(&mut answers, &mut done.standings);
         self.stay_with_cluster(&mut answers, &mut done.standings);
         done.generation += 1;
         for (address, standing, reason) in &done.standings {
@@ -256,6 +287,22 @@ impl Caller {
             return None;
         }
         Some(hint)
+    }
+
+    /// Excludes the members of other foundings than the prevailing one, whatever their terms are.
+    fn stay_with_founding(
+        &self,
+        answers: &mut Vec<(String, StatusResponse)>,
+        standings: &mut [(String, Standing, String)],
+    ) {
+        let topology = self.topology();
+        answers.retain(|(address, _)| {
+            let Some(reason) = topology.foundings.rivalry(address) else { return true };
+            if let Some(standing) = standings.iter_mut().find(|(asked, _, _)| asked == address) {
+                standing.2 = reason;
+            }
+            false
+        });
     }
 
     /// Excludes members of other replica sets. The best informed of the first answers decides which one is right.
@@ -314,15 +361,7 @@ impl Caller {
                     standings.push((address.clone(), standing, reason));
                     answers.push((address, status));
                 }
-                Err(failure) => {
-                    let standing = match failure.verdict {
-                        // Such as a member that requires TLS: waiting doesn't help.
-                        Verdict::NotSent | Verdict::Foreign(_) => Standing::Unreachable,
-                        Verdict::Lost => Standing::Silent,
-                        _ => Standing::Other,
-                    };
-                    standings.push((address, standing, failure.reason));
-                }
+                Err(failure) => standings.push((address, standing_after(&failure), failure.reason)),
             }
         }
         for address in &addresses {
@@ -333,7 +372,7 @@ impl Caller {
         answers
     }
 
-    /// Queries the status of one member, once.
+    /// Queries the status of one member, once, and records the member's founding.
     pub(crate) async fn status_of(&self, address: &str, limit: Duration) -> Result<StatusResponse, Failure> {
         let channel = self.channel(address).map_err(|error| Failure {
             reason: error.to_string(),
@@ -344,7 +383,12 @@ impl Caller {
         request.set_timeout(limit);
         let mut client = AdminClient::new(channel).max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES);
         match timeout(limit, client.status(request)).await {
-            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Ok(answer)) => {
+                let founding = Founding::from_metadata(answer.metadata());
+                let status = answer.into_inner();
+                self.topology().foundings.observe(address, &status.cluster_id, founding);
+                Ok(status)
+            }
             Ok(Err(status)) => Err(classify(&status)),
             Err(_) => Err(classify(&Status::deadline_exceeded(format!("after {limit:.1?}")))),
         }
@@ -391,6 +435,16 @@ fn try_budget(share: Share, left: Duration, limit: Option<Duration>) -> Duration
     match share {
         Share::Part => (left / 2).max(MIN_TRY).min(left).min(limit.unwrap_or(left)),
         Share::Whole => left,
+    }
+}
+
+/// The standing of a member whose status could not be queried.
+fn standing_after(failure: &Failure) -> Standing {
+    match failure.verdict {
+        // Such as a member that requires TLS: waiting doesn't help.
+        Verdict::NotSent | Verdict::Foreign(_) => Standing::Unreachable,
+        Verdict::Lost => Standing::Silent,
+        _ => Standing::Other,
     }
 }
 

@@ -45,6 +45,7 @@ mod documents;
 mod error;
 mod find;
 mod find_and_modify;
+mod foundings;
 mod hint;
 mod index;
 mod insert;
@@ -81,6 +82,7 @@ pub use database::{CollectionSummary, Database, DatabaseDropped, DatabaseSummary
 pub use error::{EndpointFailure, Error, ErrorKind, Result};
 pub use find::{Count, CountOptions, FindOptions, ReadConcern};
 pub use find_and_modify::FindOneAndOptions;
+pub use foundings::MemberFounding;
 pub use hint::Hint;
 pub use index::IndexModel;
 pub use insert::{InsertManyOptions, InsertManyResult, InsertOneResult, WriteError};

@@ -6,6 +6,7 @@
 
 use coffer_proto::v1::{MemberState, RaftRole, StatusResponse};
 
+use crate::foundings::Foundings;
 use crate::{Error, Result};
 
 /// Most learned members: far more than a replica set has.
@@ -26,6 +27,7 @@ pub(crate) struct Topology {
     learn: bool,
     /// Position of the member that serves reads with concern "local".
     preferred: usize,
+    pub(crate) foundings: Foundings,
 }
 
 impl Topology {
@@ -42,7 +44,7 @@ impl Topology {
         if members.is_empty() {
             return Err(Error::Invalid("no endpoint given: specify at least one member as host:port".into()));
         }
-        Ok(Self { members, leader: None, learn, preferred: 0 })
+        Ok(Self { members, leader: None, learn, preferred: 0, foundings: Foundings::default() })
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
@@ -60,6 +62,7 @@ impl Topology {
 
     /// `address` did not act as a serving leader.
     pub(crate) fn failed(&mut self, address: &str) {
+        self.foundings.note_failure(address);
         if self.leader.as_deref() == Some(address) {
             self.leader = None;
         }

@@ -3,7 +3,7 @@
 use crate::support;
 
 use bson::doc;
-use coffer_proto::v1::{MemberState, RaftRole};
+use coffer_proto::v1::{Member, MemberState, RaftRole};
 use serde_json::Value;
 use support::run::{failed, json, out, run, run_reading, run_with, text};
 use support::{FakeMember, Step, failure};
@@ -40,6 +40,8 @@ fn a_usage_error_ends_with_2_and_says_what_is_wrong() {
         (&["db", "drop", "d"], "--yes"),
         (&["collection", "drop", "d.c"], "--yes"),
         (&["member", "remove", "3"], "--yes"),
+        (&["member", "set-address", "host:1"], "2=10.0.0.2:27101"),
+        (&["member", "set-address", "1=a:1", "1=b:1"], "member 1 is given twice"),
         (&["delete", "d.c", "{}", "--many"], "every document of d.c"),
         (&["dev-kms", "--dir", "/tmp", "disable", "alias/x"], "is not the ARN of a KMS key"),
         (&["dev-kms", "--dir", "/tmp", "outage", "EU"], "is not a Region"),
@@ -156,6 +158,68 @@ async fn a_refusal_ends_with_1_and_the_reason() {
     assert_eq!(member.stored().len(), 2, "what follows a refusal is not tried");
     failed(&run(&member, &["collection", "create", "d.c"]).await, 1, "NamespaceExists");
     failed(&run(&member, &["member", "promote", "3"]).await, 1, "MEMBERSHIP");
+}
+
+#[tokio::test]
+async fn members_of_two_foundings_end_the_status_with_3() {
+    let rival = FakeMember::start(1).await;
+    rival.set_founded(2_000);
+    let real = FakeMember::start(2).await;
+    real.set_founded(1_000);
+    let endpoints = format!("{},{}", rival.address, real.address);
+    let output = run(&real, &["--endpoint", &endpoints, "status"]).await;
+    let said = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{said}");
+    assert!(said.contains("the real replica set, founded 1970-01-01T00:00:01Z: member 2 at"), "{said}");
+    assert!(said.contains("another replica set, founded 1970-01-01T00:00:02Z: member 1 at"), "{said}");
+    rival.set_founded(1_000);
+    out(&run(&real, &["--endpoint", &endpoints, "status"]).await);
+}
+
+#[tokio::test]
+async fn an_address_is_set_although_the_leader_is_known_by_a_stale_one() {
+    let stale = nobody();
+    let leader = FakeMember::start(1).await;
+    let follower = FakeMember::start(2).await;
+    follower.follow(&leader, 1);
+    for member in [&leader, &follower] {
+        member.set_status(|status| {
+            status.leader_address.clone_from(&stale);
+            status.members = vec![Member { id: 1, address: stale.clone(), voter: true }];
+        });
+    }
+    let endpoints = format!("{},{}", follower.address, leader.address);
+    let change = format!("1={}", leader.address);
+    let arguments = ["--endpoint", &endpoints, "--output", "json", "member", "set-address", &change];
+    assert_eq!(json(&run(&leader, &arguments).await)["members"][0]["address"], leader.address.as_str());
+}
+
+#[tokio::test]
+async fn finishing_an_upgrade_names_the_release_in_force() {
+    let member = FakeMember::start(1).await;
+    assert!(out(&run(&member, &["member", "finish-upgrade"]).await).contains("release 9.9.9 is in force"));
+    assert_eq!(
+        json(&run(&member, &["--output", "json", "member", "finish-upgrade"]).await)["was_held"],
+        true
+    );
+}
+
+#[tokio::test]
+async fn a_replacement_removes_nothing_unless_the_new_member_answers() {
+    let leader = FakeMember::start(1).await;
+    leader.set_status(|status| {
+        let voter = |id, address| Member { id, address, voter: true };
+        status.members = vec![voter(1, leader.address.clone()), voter(2, nobody())];
+    });
+    let stranger = FakeMember::start(9).await;
+    for (address, status, why) in [
+        (nobody(), 3, "member 4 does not answer"),
+        (stranger.address.clone(), 1, "is member 9, not member 4"),
+    ] {
+        let output = run(&leader, &["member", "replace", "2", "4", &address, "--yes"]).await;
+        failed(&output, status, why);
+        assert!(!text(&output.stderr).contains("removing"));
+    }
 }
 
 #[tokio::test]

@@ -95,6 +95,20 @@ async fn a_client_stays_with_the_replica_set_that_it_met() {
 }
 
 #[tokio::test]
+async fn a_leader_of_a_second_founding_gets_no_call() {
+    let real = FakeMember::start(2).await;
+    real.set_founded(1_000);
+    let rival = FakeMember::start(1).await;
+    rival.set_founded(2_000);
+    rival.set_status(|status| status.term = 99);
+    let client = client([real.address.as_str()], LONG_TIMEOUT);
+    // The hint names an address that the client has never asked, and later discoveries ask that address too.
+    real.on_insert([Step::Fail(not_leader(Some((1, &rival.address))))]);
+    client.database("d").collection("c").insert_one(doc! {}).await.unwrap();
+    assert_eq!((real.inserts().len(), rival.inserts().len()), (2, 0));
+}
+
+#[tokio::test]
 async fn a_stale_leader_loses_to_the_higher_term() {
     let stale = FakeMember::start(1).await;
     let leader = FakeMember::start(2).await;

@@ -1,4 +1,4 @@
-//! Selects the members that a command contacts.
+//! The arguments that name members.
 
 use clap::Args as ClapArgs;
 
@@ -11,4 +11,26 @@ pub struct Members {
     /// Select every member.
     #[arg(long, conflicts_with = "member")]
     pub all: bool,
+}
+
+/// `coffer member replace`.
+#[derive(Debug, ClapArgs)]
+pub struct ReplaceMember {
+    /// The id of the member to remove.
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub old: u64,
+    /// The id of the new member, which must be greater than all ids that were ever used.
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub new_id: u64,
+    /// The address at which clients and members reach the new member, as host:port.
+    pub address: String,
+    /// Skip the confirmation.
+    #[arg(long)]
+    pub yes: bool,
+}
+
+/// Parses `ID=HOST:PORT`. The driver checks the address.
+pub(super) fn id_and_address(text: &str) -> Result<(u64, String), String> {
+    let parsed = text.split_once('=').and_then(|(id, address)| Some((id.parse().ok()?, address.to_owned())));
+    parsed.ok_or_else(|| "write a member's id and its address, such as 2=10.0.0.2:27101".to_owned())
 }

@@ -29,7 +29,7 @@ pub use self::import::{FileType, Import, ImportMode, ParseGrace};
 pub use self::indexes::{CreateIndex, Index};
 pub use self::keys::{Alerts, AlertsCommand, Audit, Encryption, Keys, KeysCommand};
 pub use self::kms::{Change, Kms, SetPolicy, SetRegion};
-pub use self::members::Members;
+pub use self::members::{Members, ReplaceMember};
 pub use self::migrate::Migrate;
 #[cfg(feature = "cli")]
 pub use self::migrate::{RunMigration, Sides, TargetSide};
@@ -423,6 +423,22 @@ pub enum Member {
         #[arg(long)]
         yes: bool,
     },
+    /// Replace a member by a new one, whose cofferd must be running.
+    ///
+    /// Adds the new member, waits until it has caught up, which can take hours, and promotes it. The old member is
+    /// removed last if it still answers and has another address, and otherwise first. After an interruption, run the same
+    /// command again.
+    Replace(ReplaceMember),
+    /// Change the addresses of members, each of which must already answer at its new address.
+    ///
+    /// If the leader's own address has changed, give its new address with --endpoint.
+    SetAddress {
+        /// A member's id and its new address.
+        #[arg(required = true, value_name = "ID=HOST:PORT", value_parser = members::id_and_address)]
+        addresses: Vec<(u64, String)>,
+    },
+    /// Put the leader's release in force, although members hold an older one. There is no way back.
+    FinishUpgrade,
     /// Transfer leadership to another member.
     TransferLeader {
         /// The new leader's id [default: the most up-to-date voter].

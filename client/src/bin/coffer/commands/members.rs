@@ -3,8 +3,8 @@
 use coffer_client::status::Member as MemberInfo;
 use serde_json::{Value, json};
 
-use super::status::{role_name, state_name};
-use super::{Context, no_service};
+use super::status::{is_rival, role_name, state_name};
+use super::{Context, no_service, replace_member};
 use crate::args::Member;
 use crate::confirm::confirm;
 use crate::failure::Failure;
@@ -28,6 +28,28 @@ pub async fn run(cx: &mut Context, args: Member) -> Result<(), Failure> {
             let members = admin.remove_member(id).await?;
             show(cx, &format!("removed member {id}; stop its cofferd"), &members)
         }
+        Member::Replace(args) => {
+            let members = replace_member::run(&admin, &args).await?;
+            let done = format!(
+                "member {} has replaced member {}; stop the old member's cofferd if it still runs",
+                args.new_id, args.old
+            );
+            show(cx, &done, &members)
+        }
+        Member::SetAddress { addresses } => {
+            let members = admin.set_member_addresses(&addresses).await?;
+            show(cx, "changed the addresses; update the endpoints of your clients", &members)
+        }
+        Member::FinishUpgrade => {
+            let answer = admin.finish_upgrade().await?;
+            let release = &answer.release_in_force;
+            let text = match answer.was_held {
+                true => format!("finished the upgrade: release {release} is in force"),
+                false => format!("release {release} was already in force"),
+            };
+            cx.output.print(text, &json!({ "release_in_force": release, "was_held": answer.was_held }))?;
+            Ok(())
+        }
         Member::ConfirmTime { yes } => {
             let now = bson::DateTime::now().try_to_rfc3339_string().unwrap_or_default();
             confirm(&format!("confirm that it is {now}, and delete whatever has expired by then"), yes)?;
@@ -50,8 +72,13 @@ pub async fn run(cx: &mut Context, args: Member) -> Result<(), Failure> {
 
 /// Shows the membership from the member with the most recent one.
 async fn list(cx: &mut Context) -> Result<(), Failure> {
-    let reports = cx.client.admin().status_all().await;
-    let answers: Vec<_> = reports.iter().filter_map(|report| report.status.as_ref().ok()).collect();
+    let admin = cx.client.admin();
+    let reports = admin.status_all().await;
+    let answers: Vec<_> = reports
+        .iter()
+        .filter(|report| !is_rival(&admin, &report.endpoint))
+        .filter_map(|report| report.status.as_ref().ok())
+        .collect();
     let best = answers
         .iter()
         .filter(|status| !status.members.is_empty())

@@ -26,6 +26,7 @@ mod no_service;
 mod queries;
 mod query_shapes;
 mod reach;
+mod replace_member;
 mod search_indexes;
 mod status;
 mod tenants;

@@ -1,5 +1,6 @@
 //! `coffer status`: one row per member, including unreachable and sealed ones, and their access to the customer key.
 
+mod foundings;
 mod json;
 mod key_rows;
 mod member_rows;
@@ -12,6 +13,7 @@ use coffer_client::MemberReport;
 use coffer_client::status::{MemberState, RaftRole, StatusResponse};
 use serde_json::{Value, json};
 
+pub use self::foundings::is_rival;
 use self::json::to_json;
 use super::{Context, no_service};
 use crate::failure::Failure;
@@ -23,17 +25,33 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 /// The pause between two rounds of questions during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Exits with status 3 if no member is serving, or if the replica set has no leader that a majority confirms.
+/// Exits with status 3 if no member is serving, if the replica set has no leader that a majority confirms, or if the
+/// members belong to more than one founding.
 pub async fn run(cx: &mut Context) -> Result<(), Failure> {
     let began = Instant::now();
-    let mut reports = cx.client.admin().status_all().await;
+    let admin = cx.client.admin();
+    let mut reports = admin.status_all().await;
     while lacks_leader(&reports) && began.elapsed() < ELECTION_WAIT {
         tokio::time::sleep(POLL_INTERVAL).await;
-        reports = cx.client.admin().status_all().await;
+        reports = admin.status_all().await;
     }
     reports.sort_by_key(|report| report.status.as_ref().map_or(u64::MAX, |status| status.member_id));
     let committed = answers(&reports).map(|status| status.committed_index.max(status.applied_index)).max();
-    let json: Vec<Value> = reports.iter().map(|report| to_json(report, committed)).collect();
+    let with_founding = |report: &MemberReport| {
+        let mut member = to_json(report, committed);
+        if report.status.is_ok() {
+            member["founding"] = admin.founding(&report.endpoint).map_or(Value::Null, |founding| {
+                json!({ "id": founding.id, "description": founding.description, "prevails": founding.prevails })
+            });
+        }
+        member
+    };
+    let json: Vec<Value> = reports.iter().map(with_founding).collect();
+    if let Some(conflict) = foundings::conflict(&admin, &reports) {
+        // The summary of one replica set and its leader would be misleading.
+        cx.output.print(member_rows::table(&reports, &[], committed), &json!({ "members": json }))?;
+        return Err(Failure::Unreachable(conflict));
+    }
     cx.output.print(render(&reports, committed), &json!({ "members": json }))?;
     if lacks_leader(&reports) {
         return Err(Failure::Unreachable(
