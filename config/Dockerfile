@@ -14,7 +14,7 @@ FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libstdc++6 && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 coffer \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/coffer --shell /usr/sbin/nologin coffer \
-    && install -d -o coffer -g coffer -m 700 /var/lib/coffer /etc/coffer
+    && install -d -o coffer -g coffer -m 700 /var/lib/coffer /var/lib/coffer-markers /etc/coffer
 COPY --from=build /release/cofferd /release/coffer /release/coffer-admin /usr/local/bin/
 COPY --from=build /release/doc /usr/share/doc/
 

@@ -31,6 +31,7 @@ services:
     entrypoint: [sh, -ec]
     command:
       - |
+        mkdir -p /etc/coffer/markers
         test ! -e /etc/coffer/member-3.toml || exit 0
         if [ -z "$$CMK" ]; then
           CMK=$$(coffer dev-kms --dir /etc/coffer/kms create --region eu-central-1)
@@ -39,21 +40,22 @@ services:
         cofferd init --members 1=member-1:27101,2=member-2:27101,3=member-3:27101 \
           --cmk "$$CMK" --data-dir /var/lib/coffer --out /etc/coffer "$$@"
 
+  # The markers are in the volume `setup`, so that a member that has lost its own volume refuses to start empty.
   member-1:
     <<: *member
-    command: [--config, /etc/coffer/member-1.toml]
+    command: [--config, /etc/coffer/member-1.toml, --set, cluster.marker_dir=/etc/coffer/markers]
     environment: {<<: *environment, COFFER_ENDPOINTS: "member-1:27101"}
     volumes: ["setup:/etc/coffer", "member-1:/var/lib/coffer"]
 
   member-2:
     <<: *member
-    command: [--config, /etc/coffer/member-2.toml]
+    command: [--config, /etc/coffer/member-2.toml, --set, cluster.marker_dir=/etc/coffer/markers]
     environment: {<<: *environment, COFFER_ENDPOINTS: "member-2:27101"}
     volumes: ["setup:/etc/coffer", "member-2:/var/lib/coffer"]
 
   member-3:
     <<: *member
-    command: [--config, /etc/coffer/member-3.toml]
+    command: [--config, /etc/coffer/member-3.toml, --set, cluster.marker_dir=/etc/coffer/markers]
     environment: {<<: *environment, COFFER_ENDPOINTS: "member-3:27101"}
     volumes: ["setup:/etc/coffer", "member-3:/var/lib/coffer"]
 

@@ -7,8 +7,11 @@ and a mount namespace of its own, which `make containers` gives it.
 import contextlib
 import os
 import re
+import shutil
 import socket
+import subprocess
 import tempfile
+import tomllib
 from pathlib import Path
 
 import yaml
@@ -19,6 +22,7 @@ from processes import run, start, until
 
 CONFIG = Path(__file__).parents[3] / "config"
 HOSTS = {number: f"127.77.0.{number}" for number in (1, 2, 3)}
+EXIT_LOST_DATA = 78
 
 
 def compose(folder):
@@ -50,6 +54,29 @@ def compose(folder):
             until(f"https://localhost:{port}/health", verify=member["COFFER_CA_FILE"])
             assert "CN=coffer-admin" in run("coffer", "user", "list", env=options["env"] | member)
 
+    # The founding member refuses to start after it has lost its volume.
+    data = Path(tomllib.loads((folder / "etc/coffer/member-1.toml").read_text())["storage"]["data_dir"])
+    shutil.rmtree(data)
+    data.mkdir(mode=0o700)
+    refused = subprocess.run(commands["member-1"], capture_output=True, timeout=60, check=False, **options)
+    assert refused.returncode == EXIT_LOST_DATA, refused.stderr
+
+
+def chart_forbids_founding(*arguments):
+    values = (
+        "image=coffer,clusterId=00000000-0000-4000-8000-000000000001,"
+        "key.arn=arn:aws:kms:eu-central-1:111122223333:key/example"
+    )
+    text = run("helm", "template", "orders", CONFIG / "helm/coffer", "--set", values, *arguments)
+    # An image of release 0.3.0 refuses the option with either value.
+    assert "may_found=true" not in text
+    return "- --set=cluster.may_found=false" in text
+
+
+assert not chart_forbids_founding()
+assert chart_forbids_founding("--is-upgrade")
+assert chart_forbids_founding("--set=mayFound=false")
+assert not chart_forbids_founding("--is-upgrade", "--set=mayFound=true")
 
 for check in (chart.with_own_certificates, chart.with_cert_manager, compose):
     with tempfile.TemporaryDirectory() as directory:

@@ -14,6 +14,11 @@ app.kubernetes.io/name: coffer-operator
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* "true" if a member may found a new replica set on an empty volume, and else "false". */}}
+{{- define "coffer.mayFound" -}}
+{{- if kindIs "bool" .Values.mayFound }}{{ .Values.mayFound }}{{ else }}{{ .Release.IsInstall }}{{ end }}
+{{- end }}
+
 {{/* What follows a pod's name in its address. */}}
 {{- define "coffer.domain" -}}
 {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
