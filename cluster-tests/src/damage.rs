@@ -1,4 +1,4 @@
-//! Damages the files of tenants' databases, as a failing disk would. It doesn't use the tested code.
+//! Damages the files of databases, as a failing disk would. It doesn't use the tested code.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -38,6 +38,24 @@ pub fn tenant_tables(member: &Member, database: u64) -> anyhow::Result<Vec<PathB
         path.parent().is_some_and(|parent| parent.ends_with(&folder))
             && path.extension().is_some_and(|extension| extension == "sst")
             && read(path, 0).is_ok_and(|(header, _)| header[CHUNKS] != [0; 4])
+    });
+    Ok(tables)
+}
+
+/// The tables of a database on a member that are long enough for [`DamagedFile::flip`].
+///
+/// # Errors
+/// If the member's directory can't be read.
+pub fn database_tables(member: &Member, database: u64) -> anyhow::Result<Vec<PathBuf>> {
+    let folder = format!("{database:016x}");
+    let root = member.data_dir().join("data");
+    let mut tables = files_under(&root)?;
+    // The path of a table is data/<generation>/<database>/<number>.sst.
+    tables.retain(|path| {
+        path.ancestors().nth(3) == Some(root.as_path())
+            && path.parent().is_some_and(|parent| parent.ends_with(&folder))
+            && path.extension().is_some_and(|extension| extension == "sst")
+            && path.metadata().is_ok_and(|metadata| metadata.len() > HEADER_LEN as u64)
     });
     Ok(tables)
 }

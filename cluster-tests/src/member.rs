@@ -24,7 +24,7 @@ use tonic_health::pb::health_client::HealthClient;
 use crate::chaos_socket;
 use crate::cli::CliOutput;
 use crate::files::replace_folder;
-use crate::invariants::clean_logs;
+use crate::invariants::{ErrorWindow, clean_logs, clean_logs_outside};
 use crate::process::{ChildProcess, tail};
 use crate::settings::Settings;
 use crate::wait::{POLL, wait_for};
@@ -58,6 +58,19 @@ pub struct Member {
     logs: Vec<PathBuf>,
     /// Logs of starts that were expected to fail: they should contain an ERROR.
     refusals: Vec<PathBuf>,
+    /// Logs of starts in which the member belonged to another replica set.
+    foreign_logs: Vec<PathBuf>,
+    /// The parts of the logs in which a fault explains some ERROR lines.
+    error_windows: Vec<ErrorWindow>,
+}
+
+/// A place in the logs of a member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LogPosition {
+    /// The index of the log, of which there is one for each start.
+    log: usize,
+    /// The line in that log, counted from 0.
+    line: usize,
 }
 
 impl Member {
@@ -87,6 +100,8 @@ impl Member {
             process: None,
             logs,
             refusals,
+            foreign_logs: Vec::new(),
+            error_windows: Vec::new(),
         };
         member.write_config()?;
         Ok(member)
@@ -105,6 +120,13 @@ impl Member {
     /// Its address for clients and peers, `host:port`.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Sets the address on which the member listens from its next start on. Peers and existing clients are not informed.
+    pub(crate) fn listen_on(&mut self, address: String) -> anyhow::Result<()> {
+        self.settings.text("listen.address", &address);
+        self.address = address;
+        self.write_config()
     }
 
     /// Its configuration file.
@@ -332,6 +354,27 @@ impl Member {
         self.refusals.extend(self.logs.last().cloned());
     }
 
+    /// Notes that the member's last start belongs to another replica set, whose errors and terms the invariants ignore.
+    pub(crate) fn mark_start_as_foreign(&mut self) {
+        self.expect_refusal();
+        self.foreign_logs.extend(self.logs.last().cloned());
+    }
+
+    /// Where the member's logs end now.
+    pub(crate) fn log_position(&self) -> LogPosition {
+        LogPosition { log: self.logs.len().saturating_sub(1), line: self.output().lines().count() }
+    }
+
+    /// Accepts ERROR lines that contain one of `expected`, if the member has logged them between `from` and now.
+    pub(crate) fn expect_errors_since(&mut self, from: LogPosition, expected: &'static [&'static str]) {
+        let to = self.log_position();
+        for (index, log) in self.logs.iter().enumerate().skip(from.log) {
+            let first = if index == from.log { from.line } else { 0 };
+            let end = if index == to.log { to.line } else { usize::MAX };
+            self.error_windows.push(ErrorWindow { log: log.clone(), lines: first..end, expected });
+        }
+    }
+
     /// Starts it and waits until it has failed with exit status `code`. Returns its output.
     ///
     /// # Errors
@@ -379,6 +422,11 @@ impl Member {
         &self.logs
     }
 
+    /// The logs of the starts in which the member belonged to the replica set under test, oldest first.
+    pub(crate) fn own_logs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.logs.iter().filter(|log| !self.foreign_logs.contains(log))
+    }
+
     /// Checks its logs: no panic, and no ERROR except in starts that were expected to fail and in lines that contain
     /// one of `expected`.
     ///
@@ -387,7 +435,7 @@ impl Member {
     pub fn check_logs(&self, expected: &[&str]) -> anyhow::Result<()> {
         let (refused, others): (Vec<_>, Vec<_>) =
             self.logs.iter().cloned().partition(|log| self.refusals.contains(log));
-        clean_logs(&others, expected)?;
+        clean_logs_outside(&others, expected, &self.error_windows)?;
         // Every line contains the empty text.
         clean_logs(&refused, &[""])
     }

@@ -1,12 +1,13 @@
 //! Real members detect and reject each fault of a member's directory, which affects no other member and ends when the
-//! directory is restored. A member that was down for too long returns through a snapshot.
+//! directory is restored. A member that was down for too long returns through a snapshot, and a member with a damaged table
+//! repairs itself from a peer.
 
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use coffer_cluster_tests::faults::directories::{CutWal, Lost, OldCopy};
+use coffer_cluster_tests::faults::directories::{AllLost, CutWal, Lost, OldCopy};
 use coffer_cluster_tests::faults::membership::Snapshot;
-use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, run_settings};
+use coffer_cluster_tests::faults::{ClusterUnderTest, Fault, Injection, damage_faults, run_settings};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
@@ -117,5 +118,63 @@ async fn a_member_that_is_away_for_too_long_comes_back_by_a_snapshot() -> anyhow
     let options = light();
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     invariants::hashes_agree(&mut cluster, "chaos_bulk", SOON).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_replica_set_on_empty_directories_yields_to_the_real_one() -> anyhow::Result<()> {
+    let mut rng = seeded();
+    let builder = ClusterBuilder::new("chaos-faults-all-lost").settings(run_settings).network(7);
+    let cluster = builder.start().await?;
+    let load = Load::start(&cluster.client()?, &light(), &mut rng);
+    load.progress(20, SOON).await?;
+    let mut field = ClusterUnderTest::new(cluster);
+
+    let mut fault = AllLost;
+    installed(fault.install(&mut field, &mut rng).await?)?;
+    fault.lift(&mut field).await?;
+    ensure!(field.is_whole());
+    field.cluster.wait_serving(SOON).await?;
+    load.progress(10, SOON).await?;
+
+    let mut cluster = field.cluster;
+    let ledger = load.stop().await?;
+    let options = light();
+    invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_kind_of_damaged_table_is_repaired_from_a_peer() -> anyhow::Result<()> {
+    let mut rng = seeded();
+    let mut cluster = ClusterBuilder::new("chaos-faults-tables").settings(run_settings).start().await?;
+    let load = Load::start(&cluster.client()?, &light(), &mut rng);
+    load.progress(20, SOON).await?;
+    // A member that stops writes its data into tables.
+    cluster.stop_all().await?;
+    cluster.start_all()?;
+    cluster.wait_serving(SOON).await?;
+    let mut field = ClusterUnderTest::new(cluster);
+
+    for mut fault in damage_faults() {
+        // A compaction can remove the damaged table before the member notices the damage.
+        let mut outcomes = Vec::new();
+        loop {
+            load.progress(10, SOON).await?;
+            let injection = fault.install(&mut field, &mut rng).await?;
+            fault.lift(&mut field).await?;
+            field.cluster.wait_serving(SOON).await?;
+            if matches!(&injection, Injection::Installed(what) if what.ends_with("repaired from a peer")) {
+                break;
+            }
+            outcomes.push(injection);
+            ensure!(outcomes.len() < 5, "{} never caused a repair: {outcomes:?}", fault.name());
+        }
+    }
+
+    let mut cluster = field.cluster;
+    let ledger = load.stop().await?;
+    let options = light();
+    invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish()
 }

@@ -1,14 +1,17 @@
-//! Each fault of the network, of processes and of clocks takes effect on real members, which recover when it is lifted.
+//! Each fault of the network, of processes and of clocks, and a hung disk, takes effect on real members, which recover
+//! when the fault is lifted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bson::doc;
+use coffer_cluster_tests::faults::disk::HungDisk;
 use coffer_cluster_tests::faults::network::*;
 use coffer_cluster_tests::faults::process::*;
-use coffer_cluster_tests::faults::{ClockJump, ClusterUnderTest, Fault, Injection};
+use coffer_cluster_tests::faults::{ClockJump, ClockYear, ClusterUnderTest, Fault, Injection};
 use coffer_cluster_tests::network::{LinkState, Passage};
+use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{ClusterBuilder, invariants, wait_for};
 use coffer_proto::v1::RaftRole;
 use coffer_testkit::seeded;
@@ -273,4 +276,54 @@ async fn processes_and_clocks_of_real_members_are_disturbed_and_serve_again() ->
         ensure!(matches!(skipped, Injection::Skipped(_)), "{skipped:?}");
     }
     field.finish().await
+}
+
+/// Injects `fault` until the fault hits the leader, and checks that another member takes over and acknowledges a write.
+async fn leader_hands_over(field: &mut Field, fault: &mut dyn Fault) -> anyhow::Result<()> {
+    for _ in 0..20 {
+        let leader = field.field.cluster.wait_serving(SOON).await?;
+        let hits_leader = field.install(fault).await?.contains(&format!("member {leader} "));
+        if hits_leader {
+            let cluster = &field.field.cluster;
+            wait_for("another leader", SOON, async || {
+                for member in cluster.members().iter().filter(|member| member.id() != leader) {
+                    if member.status().await.is_ok_and(|status| status.role() == RaftRole::Leader) {
+                        return Ok(());
+                    }
+                }
+                Err(format!("no member has taken over from member {leader}"))
+            })
+            .await?;
+            field.write().await?;
+        }
+        field.lift(fault).await?;
+        if hits_leader {
+            return Ok(());
+        }
+    }
+    anyhow::bail!("{} never hit the leader", fault.name())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_clock_is_wrong_by_a_year_hands_over() -> anyhow::Result<()> {
+    let mut field = Field::new(3).await?;
+    if !field.field.cluster.has_clocks() {
+        eprintln!("skipped: members have no separate clocks on this system");
+        return field.field.cluster.finish();
+    }
+    leader_hands_over(&mut field, &mut ClockYear::ahead()).await?;
+    leader_hands_over(&mut field, &mut ClockYear::behind()).await?;
+    field.field.cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_disk_hangs_hands_over_and_recovers() -> anyhow::Result<()> {
+    let mut field = Field::new(3).await?;
+    // A leader notices a hung disk only while a write waits for the disk.
+    let load = Load::start(&field.field.cluster.client()?, &LoadOptions::default(), &mut field.rng);
+    load.progress(20, SOON).await?;
+    leader_hands_over(&mut field, &mut HungDisk::default()).await?;
+    load.progress(20, SOON).await?;
+    load.stop().await?;
+    field.field.cluster.finish()
 }

@@ -76,6 +76,8 @@ const TABLE: &[Planted] = &[
     planted("version-guessed-from-peers", DEAD_LEARNER, 3, &["a majority refuses transactions"]),
     planted("drop-outside-sequencer", DROPS, 6, &["is half applied"]),
     planted("drop-forgotten-at-restart", DROPS, 6, &["reads [] at index"]),
+    planted("expiry-by-machine-clock", CLOCK_AHEAD, 3, &["VIOLATED cluster nothing-deleted-early"]),
+    planted("hung-leader-stays", HUNG_DISK, 4, &["VIOLATED cluster majority-takes-writes"]),
 ];
 
 /// The report of a member with wrong data.
@@ -157,6 +159,14 @@ const DEAD_LEARNER: Sought =
 /// Drops of a database during commits, and snapshot reads of it after a restart.
 const DROPS: Sought =
     Run(&["--minutes", "0.05", "--pause", "10", "--workload", "drops", "--faults", "process-kill-all"]);
+
+/// The clock of a member, which is usually the leader, is a year ahead.
+const CLOCK_AHEAD: Sought =
+    Run(&["--minutes", "0.05", "--min-faults", "3", "--workload", "set", "--faults", "clock-year-ahead"]);
+
+/// The disk of a member, which is usually the leader, hangs.
+const HUNG_DISK: Sought =
+    Run(&["--minutes", "0.05", "--min-faults", "2", "--workload", "set", "--faults", "disk-hung"]);
 
 /// Without faults.
 const QUIET: Sought = Run(&["--minutes", "0.05", "--workload", "set", "--faults", "none"]);

@@ -44,6 +44,31 @@ pub const BACKUPS_RESTORE: Invariant = Invariant {
     source: "docs/backups.md",
 };
 
+/// Time destroys data only when the data is due.
+pub const NOTHING_DELETED_EARLY: Invariant = Invariant {
+    subject: "cluster",
+    name: "nothing-deleted-early",
+    what: "whatever the clock of one member shows, documents outlive the run under a TTL of 90 days, and so \
+         does a tenant whose erasure waits for a week; expired documents are deleted",
+    source: "docs/clocks.md",
+};
+
+/// A sick minority doesn't stall the replica set.
+pub const MAJORITY_TAKES_WRITES: Invariant = Invariant {
+    subject: "cluster",
+    name: "majority-takes-writes",
+    what: "while a majority of the voters is up, unsealed, connected and on working disks, a write is \
+         acknowledged at least every 15 s",
+    source: "Ongaro & Ousterhout 2014 (Raft), section 2: available while any majority is operational",
+};
+
 /// All of them.
-pub const ALL: [Invariant; 5] =
-    [EACH_ROUND, FINAL_READS, SAME_AFTER_RESTART, OTHERS_UNDISTURBED, BACKUPS_RESTORE];
+pub const ALL: [Invariant; 7] = [
+    EACH_ROUND,
+    FINAL_READS,
+    SAME_AFTER_RESTART,
+    OTHERS_UNDISTURBED,
+    BACKUPS_RESTORE,
+    NOTHING_DELETED_EARLY,
+    MAJORITY_TAKES_WRITES,
+];

@@ -5,9 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 
-use super::invariants::{BACKUPS_RESTORE, EACH_ROUND, FINAL_READS, OTHERS_UNDISTURBED, SAME_AFTER_RESTART};
+use super::availability::majority_takes_writes;
+use super::invariants::{
+    BACKUPS_RESTORE, EACH_ROUND, FINAL_READS, MAJORITY_TAKES_WRITES, NOTHING_DELETED_EARLY,
+    OTHERS_UNDISTURBED, SAME_AFTER_RESTART,
+};
 use super::nemesis::NemesisReport;
-use super::{RunOptions, RunOutcome};
+use super::{RunOptions, RunOutcome, perishables};
 use crate::checkers::Finding;
 use crate::cluster::Cluster;
 use crate::faults::{ClusterUnderTest, tenant_data, tenants};
@@ -29,12 +33,24 @@ pub(super) struct Evidence<'a> {
     pub(super) forward: ForwardOnly,
     pub(super) length: Duration,
     pub(super) marker: String,
+    /// When the writes of the probe were acknowledged, counted from the start of the run.
+    pub(super) probe_writes: Vec<Duration>,
 }
 
 /// Checks the histories and the members. Histories are written first, so that they are available for analysis.
 pub(super) async fn judge(field: ClusterUnderTest, evidence: Evidence<'_>) -> anyhow::Result<RunOutcome> {
-    let Evidence { options, workloads, histories, faults, unread, leaderships, forward, length, marker } =
-        evidence;
+    let Evidence {
+        options,
+        workloads,
+        histories,
+        faults,
+        unread,
+        leaderships,
+        forward,
+        length,
+        marker,
+        probe_writes,
+    } = evidence;
     let mut findings = Vec::new();
     for (history, workload) in histories.iter().zip(workloads) {
         edn::save(history, &options.out.join(format!("{}.edn", history.workload)))?;
@@ -60,7 +76,7 @@ pub(super) async fn judge(field: ClusterUnderTest, evidence: Evidence<'_>) -> an
         expected_errors: &faults.expected_errors,
         deadline: options.recovery,
     };
-    findings.extend(judge_replica_set(field, options, &faults, evidence).await);
+    findings.extend(judge_replica_set(field, options, &faults, &probe_writes, evidence).await);
     let mut report = RunReport::new(options.seed, options.command(), timeline, &histories);
     report.options = options.by_name();
     report.findings = findings;
@@ -83,14 +99,19 @@ async fn judge_replica_set(
     mut field: ClusterUnderTest,
     options: &RunOptions,
     faults: &NemesisReport,
+    probe_writes: &[Duration],
     evidence: MembersEvidence<'_>,
 ) -> Vec<Finding> {
     let rounds = each_round(faults);
     // Comparing members that don't serve would only cost a timeout for each check.
     let serve = rounds.is_ok();
-    let mut findings = vec![Finding::of_members(&EACH_ROUND, rounds)];
+    let writes = majority_takes_writes(&faults.healthy_periods, probe_writes);
+    let mut findings =
+        vec![Finding::of_members(&EACH_ROUND, rounds), Finding::of_members(&MAJORITY_TAKES_WRITES, writes)];
     let deadline = evidence.deadline;
     if serve {
+        let kept = perishables::verify(&field.cluster, options).await;
+        findings.push(Finding::of_members(&NOTHING_DELETED_EARLY, kept));
         findings.extend(judge_members(&mut field.cluster, &evidence).await);
         let again = restarted(&mut field.cluster, deadline).await;
         findings.push(Finding::of_members(&SAME_AFTER_RESTART, again));

@@ -1,8 +1,10 @@
 //! Executes a schedule of faults, and lifts them.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use super::availability::HealthyPeriods;
 use super::recovery::serves_again;
 use super::schedule::{Schedule, Step};
 use super::watcher::Watcher;
@@ -37,6 +39,7 @@ pub struct Nemesis<'a> {
     recoveries: Vec<Duration>,
     violations: Vec<(u64, String)>,
     installed: BTreeSet<&'static str>,
+    healthy: HealthyPeriods,
 }
 
 /// The actions and observations of a nemesis.
@@ -50,6 +53,8 @@ pub struct NemesisReport {
     pub violations: Vec<(u64, String)>,
     /// Parts of expected ERROR lines.
     pub expected_errors: Vec<&'static str>,
+    /// The periods in which a majority was certainly healthy, counted from the start of the run.
+    pub healthy_periods: Vec<Range<Duration>>,
 }
 
 impl<'a> Nemesis<'a> {
@@ -78,6 +83,7 @@ impl<'a> Nemesis<'a> {
             recoveries,
             violations,
             installed,
+            healthy: HealthyPeriods::default(),
         }
     }
 
@@ -86,6 +92,7 @@ impl<'a> Nemesis<'a> {
     pub async fn run(mut self, schedule: Schedule, length: Duration, min_faults: usize) -> NemesisReport {
         let end = Instant::now() + length;
         self.notify_members();
+        self.healthy.note_recovery(self.start.elapsed());
         for step in schedule {
             let installed = self.spans.iter().filter(|span| span.outcome == "installed").count();
             if (Instant::now() >= end && installed >= min_faults) || !self.violations.is_empty() {
@@ -110,8 +117,9 @@ impl<'a> Nemesis<'a> {
         self.calm().await;
         let expected = self.faults.iter().filter(|fault| self.installed.contains(fault.name()));
         let expected_errors = expected.flat_map(|fault| fault.expected_errors()).copied().collect();
-        let Self { spans, recoveries, violations, .. } = self;
-        NemesisReport { spans, recoveries, violations, expected_errors }
+        let Self { spans, recoveries, violations, healthy, start, .. } = self;
+        let healthy_periods = healthy.finish(start.elapsed());
+        NemesisReport { spans, recoveries, violations, expected_errors, healthy_periods }
     }
 
     /// Installs one fault; if others prevent it, they are lifted first, and the replica set recovers.
@@ -123,15 +131,21 @@ impl<'a> Nemesis<'a> {
                 return;
             }
         }
+        let runs_alone = self.faults[step.fault].runs_alone();
+        if runs_alone && self.healthy.is_disturbed() {
+            self.wait_until_all_are_due().await;
+            self.calm().await;
+            if !self.violations.is_empty() {
+                return;
+            }
+        }
         let from = self.now();
         let hold = step.hold(&self.faults[step.fault].hold());
-        let mut rng = step.rng.clone();
-        let mut injection = self.faults[step.fault].install(self.field, &mut rng).await;
+        let mut injection = self.install(&step).await;
         if matches!(injection, Ok(Injection::Skipped(_))) && !self.active.is_empty() {
             // Other faults, or their effects, prevent it: it is tried again after a recovery.
             self.calm().await;
-            let mut rng = step.rng.clone();
-            injection = self.faults[step.fault].install(self.field, &mut rng).await;
+            injection = self.install(&step).await;
         }
         let name = self.faults[step.fault].name();
         tracing::info!(step = step.number, fault = name, ?hold, ?injection, "tried to inject a fault");
@@ -155,6 +169,27 @@ impl<'a> Nemesis<'a> {
             self.field.release(name);
         }
         self.notify_members();
+        if runs_alone {
+            self.wait_until_all_are_due().await;
+        }
+    }
+
+    /// Makes one attempt to install the fault of `step`.
+    async fn install(&mut self, step: &Step) -> anyhow::Result<Injection> {
+        let fault = &mut self.faults[step.fault];
+        // With fewer than three members, every majority includes the victim.
+        let leaves_healthy_majority =
+            fault.leaves_healthy_majority() && self.field.cluster.members().len() >= 3;
+        self.healthy.note_fault(self.start.elapsed(), leaves_healthy_majority);
+        let mut rng = step.rng.clone();
+        fault.install(self.field, &mut rng).await
+    }
+
+    /// Lets every active fault last for its whole duration.
+    async fn wait_until_all_are_due(&mut self) {
+        if let Some(last) = self.active.iter().map(|active| active.until).max() {
+            self.wait(last).await;
+        }
     }
 
     /// Waits until `until`, lifts faults that are due, and checks for members that have exited.
@@ -210,6 +245,7 @@ impl<'a> Nemesis<'a> {
         match serves_again(&mut self.field.cluster, self.recovery).await {
             Ok(()) => {
                 self.recoveries.push(since.elapsed());
+                self.healthy.note_recovery(self.start.elapsed());
                 if let Err(error) = self.field.roll_out_key().await {
                     self.violated(format!("after all members are serving: {error:#}"));
                 }

@@ -13,7 +13,8 @@ use super::markers::Markers;
 use super::nemesis::Nemesis;
 use super::schedule::Schedule;
 use super::watcher::Watcher;
-use super::{RunOptions, judge};
+use super::write_probe::WriteProbe;
+use super::{RunOptions, judge, perishables};
 use crate::ClusterBuilder;
 use crate::cluster::Cluster;
 use crate::faults::{self, ClusterUnderTest, Fault, tenant_data, tenants};
@@ -72,9 +73,11 @@ pub async fn run_with(
         clients.push(Clients::start(Arc::clone(workload), own).await?);
     }
 
+    let probe = WriteProbe::start(members.clone(), start);
     let schedule = Schedule::new(rng.random(), faults.len());
     let nemesis = Nemesis::new(&mut field, faults, (options.at_once, options.recovery), start, &watcher);
     let mut faults = nemesis.run(schedule, options.length, options.min_faults).await;
+    let probe_writes = probe.stop();
     faults.expected_errors.extend(tenants::EXPECTED_ERRORS.iter().filter(|_| options.tenants));
 
     // Stop all of them before the final reads, which take long after a long run, and longer with concurrent writers.
@@ -90,8 +93,18 @@ pub async fn run_with(
     let leaderships = watcher.leaderships();
     let forward = watcher.forward();
     drop(watcher);
-    let evidence =
-        Evidence { options, workloads, histories, faults, unread, leaderships, forward, length, marker };
+    let evidence = Evidence {
+        options,
+        workloads,
+        histories,
+        faults,
+        unread,
+        leaderships,
+        forward,
+        length,
+        marker,
+        probe_writes,
+    };
     judge::judge(field, evidence).await
 }
 
@@ -130,6 +143,7 @@ async fn start_cluster(options: &RunOptions) -> anyhow::Result<Cluster> {
         tenants::create_first(&cluster, options.recovery).await?;
         tenant_data::start_backups(&cluster, options.recovery).await?;
     }
+    perishables::create(&cluster, options).await?;
     Ok(cluster)
 }
 

@@ -8,7 +8,8 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::{ClusterUnderTest, Fault, Injection};
+use super::{ClockYear, ClusterUnderTest, Fault, Injection};
+use crate::clocks::ClockEpoch;
 
 const NAME: &str = "clock-jump";
 
@@ -20,7 +21,20 @@ const DAY: i64 = 24 * HOUR;
 
 /// A new instance of each clock fault.
 pub fn clock_faults() -> Vec<Box<dyn Fault>> {
-    vec![Box::new(ClockJump::default())]
+    vec![Box::new(ClockJump::default()), Box::new(ClockYear::ahead()), Box::new(ClockYear::behind())]
+}
+
+/// Why no clock can be made wrong now; `None` if one can.
+pub(super) fn obstacle(field: &ClusterUnderTest) -> Option<Injection> {
+    let why = if !field.cluster.has_clocks() {
+        "the members have no separate clocks: the replica set was created without them, or this is not Linux"
+    } else if !ClockEpoch::is_right(field.clocks.now()) {
+        // Two wrong clocks could be a majority, whose time the replica set may believe.
+        "another fault has already changed a clock"
+    } else {
+        return None;
+    };
+    Some(Injection::Skipped(why.to_owned()))
 }
 
 /// The wall clock of one member jumps, and later jumps back. The member stays in service, so other faults can affect it
@@ -44,15 +58,17 @@ impl Fault for ClockJump {
         Duration::from_secs(2)..=Duration::from_secs(8)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,
         rng: &mut ChaCha8Rng,
     ) -> anyhow::Result<Injection> {
-        if !field.cluster.has_clocks() {
-            let why = "the members have no separate clocks: the replica set was created without them, or this is \
-                 not Linux";
-            return Ok(Injection::Skipped(why.to_owned()));
+        if let Some(obstacle) = obstacle(field) {
+            return Ok(obstacle);
         }
         let Some(id) = field.free().choose(rng).copied() else {
             return Ok(Injection::Skipped("no member is available".to_owned()));

@@ -20,7 +20,21 @@ pub trait Fault: Send {
     /// Its duration. Zero for a momentary fault.
     fn hold(&self) -> RangeInclusive<Duration>;
 
-    /// Injects the fault into a victim that `rng` selects. Returns within half a minute, whatever the members do.
+    /// Whether a majority of the voters stays up, unsealed, connected with each other and with clients, and on working
+    /// disks, if this is the only fault in a replica set of at least three members. Such a replica set must go on taking
+    /// writes, so return `false` if in doubt.
+    fn leaves_healthy_majority(&self) -> bool {
+        false
+    }
+
+    /// Whether the replica set must recover from all earlier faults before this fault begins. No other fault begins
+    /// until this fault is lifted.
+    fn runs_alone(&self) -> bool {
+        false
+    }
+
+    /// Injects the fault into a victim that `rng` selects. Returns within half a minute, whatever the members do; a
+    /// fault that runs alone may take some minutes.
     ///
     /// # Errors
     /// Only if the harness itself failed, or a member visibly violated an invariant (it exited with a status that the

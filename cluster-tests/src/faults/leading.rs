@@ -4,6 +4,9 @@
 use std::time::Duration;
 
 use coffer_proto::v1::{MemberState, RaftRole};
+use rand::RngExt as _;
+use rand::seq::IndexedRandom as _;
+use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, sleep};
 
 use super::ClusterUnderTest;
@@ -29,6 +32,17 @@ pub(super) async fn leader(field: &ClusterUnderTest) -> Option<u64> {
         sleep(POLL).await;
     }
     None
+}
+
+/// Selects a member that no fault has reserved: the leader in at least two of three cases, and otherwise any member.
+/// `None` if no member is free.
+pub(super) async fn usually_leader(field: &mut ClusterUnderTest, rng: &mut ChaCha8Rng) -> Option<u64> {
+    let free = field.free();
+    let any = free.choose(rng).copied();
+    if rng.random_ratio(1, 3) {
+        return any;
+    }
+    leader(field).await.filter(|id| free.contains(id)).or(any)
 }
 
 /// Waits until member `id` serves. Returns whether it does.

@@ -8,6 +8,7 @@
 mod calls;
 pub mod clients;
 mod clock_jump;
+mod clock_year;
 mod cluster_under_test;
 pub mod directories;
 pub mod disk;
@@ -20,11 +21,13 @@ pub mod process;
 mod registry;
 mod roll_out;
 mod settings;
+mod table_damage;
 pub mod tenant_data;
 pub mod tenants;
 
 pub use clients::{client_faults, heavy_faults};
 pub use clock_jump::{ClockJump, clock_faults};
+pub use clock_year::ClockYear;
 pub use cluster_under_test::{ClusterUnderTest, NetworkPart};
 pub use directories::directory_faults;
 pub use disk::disk_faults;
@@ -35,5 +38,6 @@ pub use network::network_faults;
 pub use process::process_faults;
 pub use registry::{all, names};
 pub use settings::run_settings;
+pub use table_damage::{TableDamage, damage_faults};
 
-use leading::{leader, serves};
+use leading::{leader, serves, usually_leader};

@@ -1,8 +1,8 @@
 //! All faults by name.
 
 use super::{
-    Fault, client_faults, clock_faults, directory_faults, disk_faults, heavy_faults, key_faults,
-    membership_faults, network_faults, process_faults,
+    Fault, client_faults, clock_faults, damage_faults, directory_faults, disk_faults, heavy_faults,
+    key_faults, membership_faults, network_faults, process_faults,
 };
 
 /// A new instance of each fault, sorted by family.
@@ -12,6 +12,7 @@ pub fn all() -> Vec<Box<dyn Fault>> {
     all.extend(key_faults());
     all.extend(membership_faults());
     all.extend(directory_faults());
+    all.extend(damage_faults());
     all.extend(network_faults());
     all.extend(process_faults());
     all.extend(clock_faults());

@@ -13,6 +13,10 @@ pub fn run_settings(settings: &mut Settings) {
         .raw("encryption.allow_off", true)
         .text("health.failback_after", "1s")
         .text("health.confirm", "3s")
+        // Expiry must run several times while a clock is wrong.
+        .text("storage.expiry_interval", "1s")
+        // Only the scrub finds a flipped bit in data that nobody reads.
+        .text("storage.scrub_interval", "10s")
         // The least that is taken.
         .text("storage.max_log_size", "32MiB")
         .text("storage.max_replay_size", "4MiB")

@@ -42,6 +42,15 @@ const LATE: Tenant = (
 /// No fault touches its key.
 const BYSTANDER: Tenant = ("initech", "ap-southeast-1", "insert-race txn-predicates");
 
+/// The name of the tenant whose erasure waits throughout the run.
+pub(crate) const DEPARTING_NAME: &str = "hooli";
+
+/// The only database of the tenant whose erasure waits.
+pub(crate) const DEPARTING_DATABASE: &str = "chaos-departing";
+
+/// The tenant whose erasure waits. No fault touches its key or its files.
+const DEPARTING: Tenant = (DEPARTING_NAME, "ap-southeast-2", "departing");
+
 /// Parts of the ERROR lines that faults of all families can cause in a run with tenants: a tenant is locked, a database is out of
 /// service while a disk fails, a backup is delayed, or the key of a backup is disabled.
 pub const EXPECTED_ERRORS: &[&str] = &["CK0096", "CK0097", "CK0080", "CK0083"];
@@ -95,17 +104,18 @@ pub fn tenant_faults() -> Vec<Box<dyn Fault>> {
 
 /// Whether only tenants have keys there.
 pub(super) fn is_of_a_tenant(region: &Region) -> bool {
-    [EARLY, LATE, BYSTANDER].iter().any(|(_, own, _)| *own == region.as_str())
+    [EARLY, LATE, BYSTANDER, DEPARTING].iter().any(|(_, own, _)| *own == region.as_str())
 }
 
 /// Whether faults of all Regions leave this one out.
 pub(super) fn is_spared(region: &Region) -> bool {
-    region.as_str() == BYSTANDER.1
+    [BYSTANDER.1, DEPARTING.1].contains(&region.as_str())
 }
 
 /// Whether no fault may disturb this database's tenant.
 pub(super) fn is_of_bystander(database: &str) -> bool {
-    BYSTANDER.2.split(' ').any(|workload| database.strip_prefix("chaos-") == Some(workload))
+    database == DEPARTING_DATABASE
+        || BYSTANDER.2.split(' ').any(|workload| database.strip_prefix("chaos-") == Some(workload))
 }
 
 /// Creates the tenants that are there from the start.
@@ -113,7 +123,7 @@ pub(super) fn is_of_bystander(database: &str) -> bool {
 /// # Errors
 /// If the replica set refuses that for `deadline`.
 pub async fn create_first(cluster: &Cluster, deadline: Duration) -> anyhow::Result<()> {
-    for tenant in [EARLY, BYSTANDER] {
+    for tenant in [EARLY, BYSTANDER, DEPARTING] {
         let request = request(cluster, tenant)?;
         let tenants = cluster.client()?.tenants();
         let create =
@@ -123,7 +133,7 @@ pub async fn create_first(cluster: &Cluster, deadline: Duration) -> anyhow::Resu
     Ok(())
 }
 
-/// Waits until every member serves the databases of every tenant.
+/// Waits until every member serves the databases of every tenant, except the tenant whose erasure waits.
 ///
 /// # Errors
 /// After `deadline`.
@@ -131,6 +141,9 @@ pub async fn all_open(cluster: &Cluster, deadline: Duration) -> anyhow::Result<(
     let tenants = cluster.client()?.tenants();
     wait_for("all tenants to be open", deadline, async || {
         for tenant in tenants.list("").await.map_err(|error| error.to_string())? {
+            if tenant.name == DEPARTING_NAME {
+                continue;
+            }
             let serves = |member: &TenantOnMember| {
                 member.key_version > 0
                     && matches!(member.state(), TenantState::Open | TenantState::Converting)

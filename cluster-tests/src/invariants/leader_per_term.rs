@@ -18,7 +18,7 @@ const LEADS: &str = "this member leads";
 pub fn leaders_in_logs<'a>(members: impl IntoIterator<Item = &'a Member>) -> anyhow::Result<Vec<Leadership>> {
     let mut led = Vec::new();
     for member in members {
-        for log in member.logs() {
+        for log in member.own_logs() {
             let text = fs::read(log).with_context(|| format!("reading {}", log.display()))?;
             let terms = String::from_utf8_lossy(&text).lines().filter_map(term_of).collect::<Vec<_>>();
             let id = member.id();

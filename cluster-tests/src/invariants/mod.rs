@@ -15,6 +15,7 @@ mod settled;
 
 pub use acknowledged_writes::acknowledged_writes;
 pub use clean_logs::clean_logs;
+pub(crate) use clean_logs::{ErrorWindow, clean_logs_outside};
 pub use forward_only::ForwardOnly;
 pub use hashes_agree::hashes_agree;
 pub use identical_members::identical_members;

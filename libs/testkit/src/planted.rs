@@ -68,6 +68,11 @@ pub enum Bug {
     StaleRead,
     /// `node/src/boot/rollback_check.rs`: a member starts with a directory that is older than its peers remember.
     OldDirectoryAccepted,
+    /// `node/replica/src/set_time/mod.rs`, `node/src/vitals/time.rs`: expiry and erasures go by the clock of the leader's
+    /// machine, and a leader with a wrong clock doesn't hand over.
+    ExpiryByMachineClock,
+    /// `storage/src/log/disk_delay.rs`: the log reports no delay, so a leader whose disk hangs stays the leader.
+    HungLeaderStays,
     /// `keyring/src/keystore/file.rs`: the directory is not synced after the keystore was replaced.
     KeystoreRenameUnsynced,
     /// `keyring/verdict/src/machine.rs`: a denial in a Region causes a failover, as if it were an outage.
@@ -149,6 +154,8 @@ const NAMES: &[(&str, Bug)] = &[
     ("drop-forgotten-at-restart", Bug::DropForgottenAtRestart),
     ("stale-read", Bug::StaleRead),
     ("old-directory-accepted", Bug::OldDirectoryAccepted),
+    ("expiry-by-machine-clock", Bug::ExpiryByMachineClock),
+    ("hung-leader-stays", Bug::HungLeaderStays),
     ("keystore-rename-unsynced", Bug::KeystoreRenameUnsynced),
     ("failover-on-denied", Bug::FailoverOnDenied),
     ("tenant-cause-unsealed", Bug::TenantCauseUnsealed),

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use coffer_keyring::planted;
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::{TimeTrust, Vitals};
@@ -80,6 +81,10 @@ impl TimeWatch {
 
 /// How far a member's wall clock is ahead of `time_ms`, if the two disagree; negative if the clock is behind.
 pub(super) fn clock_error_ms(vitals: &Vitals, time_ms: Option<i64>) -> Option<i64> {
+    // Planted: no clock counts as wrong, so a leader with a wrong clock doesn't hand over.
+    if planted!(ExpiryByMachineClock) {
+        return None;
+    }
     Some(vitals.machine_ms.saturating_sub(time_ms?))
         .filter(|error_ms| error_ms.saturating_abs() > MAX_DISAGREEMENT_MS)
 }

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use coffer_keyring::planted;
+
 /// A finished sync says nothing about the disk after this time.
 const MAX_AGE: Duration = Duration::from_secs(30);
 
@@ -34,6 +36,10 @@ impl DiskDelay {
     /// How long the running write has taken so far, or how long both of the last two syncs took at least, whichever is longer. So a single
     /// slow sync counts only while it runs.
     pub(super) fn current(&self, now: Instant) -> Duration {
+        // Planted: a hung disk goes unnoticed.
+        if planted!(HungLeaderStays) {
+            return Duration::ZERO;
+        }
         let running = self.running_since.map_or(Duration::ZERO, |began| now - began);
         let is_recent = self.synced_at.is_some_and(|at| now - at < MAX_AGE);
         if is_recent { running.max(self.last_syncs[0].min(self.last_syncs[1])) } else { running }

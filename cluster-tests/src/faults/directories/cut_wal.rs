@@ -71,6 +71,10 @@ impl Fault for CutWal {
         Duration::ZERO..=Duration::from_secs(4)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

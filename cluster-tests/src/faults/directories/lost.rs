@@ -34,6 +34,10 @@ impl Fault for Lost {
         Duration::ZERO..=Duration::from_secs(4)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

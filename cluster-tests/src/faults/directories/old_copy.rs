@@ -78,6 +78,10 @@ impl Fault for OldCopy {
         Duration::ZERO..=Duration::from_secs(4)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

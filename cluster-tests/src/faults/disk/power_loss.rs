@@ -39,6 +39,10 @@ impl Fault for PowerLoss {
         HOLD
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

@@ -87,6 +87,10 @@ impl Fault for SickDisk {
         Duration::from_secs(1)..=Duration::from_secs(6)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

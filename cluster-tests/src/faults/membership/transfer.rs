@@ -29,6 +29,10 @@ impl Fault for Transfer {
         Duration::ZERO..=Duration::ZERO
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

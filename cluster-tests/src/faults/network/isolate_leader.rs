@@ -28,6 +28,10 @@ impl Fault for NetworkIsolateLeader {
         Duration::from_millis(2000)..=Duration::from_millis(8000)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

@@ -30,6 +30,10 @@ impl Fault for NetworkIsolateMinority {
         Duration::from_millis(1000)..=Duration::from_millis(8000)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

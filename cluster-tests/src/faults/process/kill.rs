@@ -30,6 +30,10 @@ impl Fault for ProcessKill {
         Duration::from_millis(0)..=Duration::from_millis(5000)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

@@ -63,6 +63,10 @@ impl Fault for ProcessPause {
         Duration::from_millis(millis.0)..=Duration::from_millis(millis.1)
     }
 
+    fn leaves_healthy_majority(&self) -> bool {
+        true
+    }
+
     async fn install(
         &mut self,
         field: &mut ClusterUnderTest,

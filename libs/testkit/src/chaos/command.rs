@@ -25,6 +25,8 @@ pub enum ChaosCommand {
     SlowSync(Duration),
     /// `disk short-writes`
     ShortWrites,
+    /// `disk hang`
+    Hang,
     /// `disk heal`
     Heal,
     /// `power-loss SEED`
@@ -37,7 +39,7 @@ pub enum ChaosCommand {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "unknown command; use disk enospc | disk capacity BYTES DIRECTORY | disk eio read|write|sync [PERCENT [PATH-PART]] | disk slow-sync \
-     50ms (60000ms at most) | disk short-writes | disk heal | power-loss SEED | status"
+     50ms (60000ms at most) | disk short-writes | disk hang | disk heal | power-loss SEED | status"
 )]
 pub struct CommandError;
 
@@ -61,6 +63,7 @@ impl FromStr for ChaosCommand {
                 pause.map(Self::SlowSync).ok_or(CommandError)
             }
             ["disk", "short-writes"] => Ok(Self::ShortWrites),
+            ["disk", "hang"] => Ok(Self::Hang),
             ["disk", "heal"] => Ok(Self::Heal),
             ["power-loss", seed] => seed.parse().map(Self::PowerLoss).map_err(|_| CommandError),
             ["status"] => Ok(Self::Status),
@@ -94,6 +97,7 @@ mod tests {
             ("disk eio sync 1 raft/", ChaosCommand::FailSyncs(failing(1, "raft/"))),
             ("disk slow-sync 50ms", ChaosCommand::SlowSync(Duration::from_millis(50))),
             ("disk short-writes\n", ChaosCommand::ShortWrites),
+            ("disk hang", ChaosCommand::Hang),
             (" disk  heal ", ChaosCommand::Heal),
             ("power-loss 18446744073709551615", ChaosCommand::PowerLoss(u64::MAX)),
             ("status", ChaosCommand::Status),

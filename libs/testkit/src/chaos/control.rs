@@ -88,6 +88,7 @@ fn carry_out(command: ChaosCommand, disk: &ChaosDisk) -> Result<String, String> 
         ChaosCommand::FailSyncs(how) => Box::new(|faults| faults.sync = Some(how)),
         ChaosCommand::SlowSync(pause) => Box::new(move |faults| faults.slow_sync = pause),
         ChaosCommand::ShortWrites => Box::new(|faults| faults.short_writes = true),
+        ChaosCommand::Hang => Box::new(|faults| faults.hung = true),
         ChaosCommand::Heal => Box::new(|faults| *faults = DiskFaults::default()),
     };
     disk.set_faults(change);

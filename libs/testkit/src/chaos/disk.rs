@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -20,6 +20,10 @@ pub struct ChaosDisk(Arc<Shared>);
 struct Shared {
     recorder: Mutex<Recorder>,
     faults: RwLock<DiskFaults>,
+    /// Wakes the operations that wait for a hung disk.
+    faults_changed: Condvar,
+    /// The mutex of `faults_changed`.
+    waiting: Mutex<()>,
     struck: AtomicU64,
     rng: Mutex<ChaCha8Rng>,
     /// Power is lost: all operations fail.
@@ -41,6 +45,8 @@ impl ChaosDisk {
         Ok(Self(Arc::new(Shared {
             recorder: Mutex::new(Recorder::open(journal_dir)?),
             faults: RwLock::default(),
+            faults_changed: Condvar::new(),
+            waiting: Mutex::new(()),
             struck: AtomicU64::new(0),
             rng: Mutex::new(ChaCha8Rng::seed_from_u64(u64::from(std::process::id()))),
             off: AtomicBool::new(false),
@@ -63,6 +69,20 @@ impl ChaosDisk {
     /// Changes the active faults.
     pub fn set_faults(&self, change: impl FnOnce(&mut DiskFaults)) {
         change(&mut self.0.faults.write());
+        // With this lock, no operation is between reading the old faults and beginning to wait.
+        let _waiting = self.0.waiting.lock();
+        self.0.faults_changed.notify_all();
+    }
+
+    /// Blocks while the disk hangs. The lock of the journal must not be held, because the control socket needs that lock.
+    pub(super) fn wait_while_hung(&self) {
+        let is_hung = || self.0.faults.read().hung;
+        if is_hung() {
+            let mut waiting = self.0.waiting.lock();
+            while is_hung() {
+                self.0.faults_changed.wait(&mut waiting);
+            }
+        }
     }
 
     /// Number of operations that failed because of a fault.
@@ -81,6 +101,7 @@ impl ChaosDisk {
 
     /// Returns an error if a fault applies. The lock of the journal must not be held.
     pub(super) fn strike(&self, operation: Operation, path: &Path) -> io::Result<()> {
+        self.wait_while_hung();
         self.check_power()?;
         if operation != Operation::Read
             && self.0.changes.fetch_add(1, Ordering::SeqCst) >= self.0.kill_at.load(Ordering::SeqCst)

@@ -33,6 +33,7 @@ impl Disk for ChaosDisk {
     }
 
     fn metadata(&self, path: &Path) -> io::Result<DiskMeta> {
+        self.wait_while_hung();
         let meta = RealDisk.metadata(path)?;
         // The journal may have a link of its own.
         let own = u64::from(self.recorder()?.journal.holds(meta.identity.1));
@@ -40,6 +41,7 @@ impl Disk for ChaosDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<OsString>> {
+        self.wait_while_hung();
         RealDisk.list(dir)
     }
 
@@ -128,6 +130,7 @@ impl Disk for ChaosDisk {
     }
 
     fn free_space(&self, dir: &Path) -> io::Result<u64> {
+        self.wait_while_hung();
         self.faults().capacity.map_or_else(|| RealDisk.free_space(dir), |capacity| Ok(capacity.free()))
     }
 }

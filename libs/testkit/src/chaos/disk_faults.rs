@@ -22,6 +22,8 @@ pub struct DiskFaults {
     pub short_writes: bool,
     /// Syncs take this much longer.
     pub slow_sync: Duration,
+    /// Operations block until this fault is removed, and then go on without an error.
+    pub hung: bool,
 }
 
 /// A directory that behaves as a disk of its own.

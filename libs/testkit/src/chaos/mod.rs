@@ -1,4 +1,4 @@
-//! Disk faults in a real process: full, failing or slow disks, and power losses. Only in a chaos build.
+//! Disk faults in a real process: full, failing, slow or hung disks, and power losses. Only in a chaos build.
 //!
 //! ```text
 //! coffer_disk::machine_disk() ─▶ ChaosDisk ─▶ the operating system

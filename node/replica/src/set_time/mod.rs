@@ -8,6 +8,7 @@ mod rule;
 use std::sync::Arc;
 use std::time::Instant;
 
+use coffer_keyring::planted;
 use coffer_proto::internal::v1::TimeTrust;
 use coffer_storage::Clock;
 use parking_lot::RwLock;
@@ -61,6 +62,10 @@ impl SetTime {
 
     /// The replica set's time, or `None` while irreversible work must wait.
     pub fn trusted_now_ms(&self) -> Option<i64> {
+        // Planted: the member deletes by the clock of its own machine.
+        if planted!(ExpiryByMachineClock) {
+            return Some(self.machine_ms());
+        }
         let belief = self.belief();
         is_trusted(belief.trust).then(|| self.reading(belief))
     }
