@@ -1,38 +1,20 @@
 //! Follows the commands of `docs/restoring.md` as they are written, for a replica set that used an IAM role.
 //! `coffer-admin`'s tests follow its last step.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use coffer_cluster_tests::binaries::Binaries;
-use coffer_cluster_tests::cli::CliOutput;
 use coffer_cluster_tests::kms::AwsKmsOptions;
 use coffer_cluster_tests::process::ChildProcess;
 use coffer_cluster_tests::{ClusterBuilder, wait_for};
 use serde_json::json;
 
+use crate::shell::{Shell, path_with_programs};
+
 const PAGE: &str = include_str!("../../docs/restoring.md");
 const ROLE: &str = "arn:aws:iam::111122223333:role/coffer";
 const SOON: Duration = Duration::from_secs(60);
-
-/// The reader's terminal.
-struct Shell<'a> {
-    folder: &'a Path,
-    environment: Vec<(String, String)>,
-    /// What stands in the place of the page's examples.
-    values: Vec<(&'a str, String)>,
-}
-
-impl Shell<'_> {
-    async fn run(&self, commands: &str) -> anyhow::Result<CliOutput> {
-        let script =
-            self.values.iter().fold(commands.to_owned(), |text, (example, own)| text.replace(example, own));
-        let mut bash = tokio::process::Command::new("bash");
-        bash.args(["-euc", &script]).current_dir(self.folder).envs(self.environment.clone());
-        Ok(tokio::time::timeout(SOON, bash.kill_on_drop(true).output()).await??.into())
-    }
-}
 
 /// The commands of a numbered step.
 fn step(number: u32) -> anyhow::Result<&'static str> {
@@ -62,13 +44,11 @@ async fn the_page_restores_a_set_that_used_a_role() -> anyhow::Result<()> {
     let programs = Binaries::find()?;
     let folder = lost.folder().join("new");
     std::fs::create_dir(&folder)?;
-    let path =
-        format!("{}:{}", programs.cofferd.parent().context("a directory")?.display(), std::env::var("PATH")?);
     let mut environment = lost.aws().environment(1);
     environment.extend(
         ["KMS", "STS", "S3"].map(|service| (format!("AWS_ENDPOINT_URL_{service}"), emulator.clone())),
     );
-    environment.push(("PATH".to_owned(), path));
+    environment.push(("PATH".to_owned(), path_with_programs()?));
     let mut values = vec![
         ("BUCKET/PATH", "backups/set".to_owned()),
         ("REGION", "us-east-1".to_owned()),

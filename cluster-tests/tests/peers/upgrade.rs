@@ -108,6 +108,69 @@ async fn members_of_both_releases_send_each_other_snapshots() -> anyhow::Result<
     cluster.finish()
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
+async fn an_upgrade_that_holds_the_release_goes_back_with_all_data() -> anyhow::Result<()> {
+    /// Older programs refuse an option that they don't know, so it is not in the configuration file.
+    const HOLD: &str = "COFFER_CLUSTER__HOLD_RELEASE";
+    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
+    let released = Binaries::in_dir(Path::new(&dir))?;
+    let current = Binaries::find()?;
+    let mut cluster = ClusterBuilder::new("held").programs(released.clone()).start_secured().await?;
+    let release = cluster.member(1).status().await?.version;
+    if ["0.1.0", "0.2.0"].contains(&release.as_str()) {
+        eprintln!("release {release} can't be held");
+        return cluster.finish();
+    }
+    let store = cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    run(&cluster, &["backup", "set", "--to", &store]).await?;
+    let load =
+        Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded());
+    let upgrade = async |cluster: &mut Cluster| {
+        for id in cluster.ids() {
+            restart(cluster, id, |member| {
+                member.set_program(current.cofferd.clone());
+                member.environment(HOLD, &release);
+            })
+            .await?;
+        }
+        anyhow::Ok(())
+    };
+    upgrade(&mut cluster).await?;
+    commit(&cluster.client()?, 0).await?;
+    convert(&cluster).await?;
+    for (number, leader) in (1..).zip(cluster.ids()) {
+        cluster.client()?.admin().transfer_leader(Some(leader)).await?;
+        load.progress(200, SOON).await?;
+        commit(&cluster.client()?, number).await?;
+        ensure!(cluster.member(leader).status().await?.release_in_force == release);
+    }
+    run(&cluster, &["backup", "now"]).await?;
+
+    for id in cluster.ids() {
+        restart(&mut cluster, id, |member| {
+            member.set_program(released.cofferd.clone());
+            member.set_environment(Vec::new());
+        })
+        .await?;
+        load.progress(100, SOON).await?;
+    }
+    ensure!(cluster.member(1).status().await?.version == release);
+    for database in DATABASES {
+        let commits = cluster.client()?.database(database).collection("commits");
+        ensure!(commits.count(&doc! {}, CountOptions::default()).await?.count == 4);
+    }
+    run(&cluster, &["backup", "verify"]).await?;
+    nothing_failed(&mut cluster, load).await?;
+
+    upgrade(&mut cluster).await?;
+    ensure!(cluster.client()?.admin().finish_upgrade().await?.was_held);
+    cluster.wait_converged(SOON).await?;
+    ensure!(cluster.member(1).status().await?.release_in_force == env!("CARGO_PKG_VERSION"));
+    cluster.finish()
+}
+
 /// Makes a tenant's of the load's database, and of one of the transactions'.
 async fn convert(cluster: &Cluster) -> anyhow::Result<()> {
     let key =

@@ -1,0 +1,138 @@
+//! Follows `docs/recovering.md` as it is written, for a replica set with TLS, logins, backups and tenants.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use bson::doc;
+use coffer_client::tenants::TenantState;
+use coffer_client::{Isolation, Transaction};
+use coffer_cluster_tests::cli::CliOutput;
+use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
+
+use crate::shell::{Shell, blocks};
+use crate::tenants::{all_are, create};
+
+const PAGE: &str = include_str!("../../docs/recovering.md");
+const SOON: Duration = Duration::from_secs(60);
+
+/// The exit statuses of `cofferd`.
+const USAGE: i32 = 2;
+const FOREIGN: i32 = 76;
+const REVOKED: i32 = 77;
+
+async fn coffer(cluster: &Cluster, arguments: &[&str]) -> anyhow::Result<String> {
+    Ok(cluster.coffer(arguments).await?.succeeded()?.stdout)
+}
+
+/// Runs commands of the page for the survivor, member 1.
+async fn follow(cluster: &Cluster, commands: &str) -> anyhow::Result<CliOutput> {
+    let mut values = vec![
+        ("/etc/coffer/cofferd.toml", cluster.member(1).config().display().to_string()),
+        ("members/certs", "certs".to_owned()),
+    ];
+    for (id, host, address) in [(4, "db4", "db4:27101"), (5, "db5", "db5:27101")] {
+        let member = cluster.members().iter().find(|member| member.id() == id);
+        values.extend(member.map(|member| (address, member.address().to_owned())));
+        values.push((host, "127.0.0.1".to_owned()));
+    }
+    Shell::of_operator(cluster, values)?.run(commands).await
+}
+
+/// Inserts one document into each of two databases, in one transaction.
+async fn commit(cluster: &Cluster) -> anyhow::Result<()> {
+    let work = |transaction: Transaction| async move {
+        for database in ["north", "south"] {
+            transaction.database(database).collection("c").insert_one(doc! {}).await?;
+        }
+        Ok(())
+    };
+    Ok(cluster.client()?.with_transaction(Isolation::Serializable, work).await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_harm() -> anyhow::Result<()> {
+    let [show, make_new_set, certify, add] = blocks(PAGE)?;
+    let mut cluster = ClusterBuilder::new("recovering").start_secured().await?;
+    let store = cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    coffer(&cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
+    coffer(&cluster, &["backup", "set", "--to", &store]).await?;
+    coffer(&cluster, &["backup", "now"]).await?;
+    let mut keys = Vec::new();
+    for name in ["open", "locked", "leaving"] {
+        keys.push(create(&cluster, name).await?);
+        coffer(&cluster, &["insert", &format!("{name}_shop.c"), "{}"]).await?;
+    }
+    cluster.kms().admin().disable(&keys[1])?;
+    all_are(&cluster, "locked", TenantState::Revoked).await?;
+    cluster.client()?.tenants().erase("leaving", None).await?;
+    cluster.wait_converged(SOON).await?;
+
+    // Only the lost members and the backups get these writes.
+    cluster.member_mut(1).kill();
+    coffer(&cluster, &["insert", "open_shop.c", "{}"]).await?;
+    commit(&cluster).await?;
+    let key = keys[0].to_string();
+    coffer(&cluster, &["tenant", "create", "late", "--key", &key, "--databases", "late_*"]).await?;
+    coffer(&cluster, &["insert", "late_shop.c", "{}"]).await?;
+    coffer(&cluster, &["backup", "flush"]).await?;
+
+    let refused = follow(&cluster, make_new_set).await?.ended_with(USAGE)?;
+    ensure!(refused.stderr.contains("member 2 still runs"), "{refused:?}");
+    cluster.kill_all()?;
+    let compare = format!("{} --compare {}", make_new_set.trim(), cluster.member(2).data_dir().display());
+    let refused = follow(&cluster, &compare).await?.ended_with(USAGE)?;
+    ensure!(refused.stderr.contains("is further"), "{refused:?}");
+    cluster.kms().disable()?;
+    follow(&cluster, make_new_set).await?.ended_with(REVOKED)?;
+    cluster.kms().enable()?;
+
+    let shown = follow(&cluster, show).await?.succeeded()?.stdout;
+    ensure!(shown.contains("member 1 in") && shown.contains("the backups: log index"), "{shown}");
+    let done = follow(&cluster, make_new_set).await?.succeeded()?.stdout;
+    ensure!(done.contains("ids from 4 on") && !done.contains("took 0 entries"), "{done}");
+    let lost = [2, 3].map(|id| cluster.member(id).config());
+    cluster.forget(2);
+    cluster.forget(3);
+    cluster.member_mut(1).start()?;
+    cluster.wait_serving(SOON).await?;
+
+    for id in [4, 5] {
+        cluster.new_member(id)?;
+        // This configures the member for TLS. The page makes the certificate.
+        cluster.certify(id).await?;
+        std::fs::remove_file(cluster.pem(&format!("member-{id}")))?;
+    }
+    follow(&cluster, certify).await?.succeeded()?;
+    for id in [4, 5] {
+        cluster.member_mut(id).start()?;
+        wait_for("a new member", SOON, async || {
+            cluster.member(id).status().await.map_err(|error| error.to_string())
+        })
+        .await?;
+    }
+    follow(&cluster, add).await?.succeeded()?;
+
+    for config in lost {
+        let ended =
+            follow(&cluster, &format!("cofferd --config {}", config.display())).await?.ended_with(FOREIGN)?;
+        ensure!(format!("{ended:?}").contains("can never rejoin"), "{ended:?}");
+    }
+
+    for (namespace, documents) in
+        [("open_shop.c", "2"), ("late_shop.c", "1"), ("north.c", "1"), ("south.c", "1")]
+    {
+        ensure!(coffer(&cluster, &["count", namespace]).await?.trim() == documents, "{namespace}");
+    }
+    all_are(&cluster, "locked", TenantState::Revoked).await?;
+    let leaving = cluster.client()?.tenants().describe("leaving").await?.tenants.remove(0);
+    ensure!(leaving.erasure.is_some_and(|erasure| erasure.begun_ms == 0), "the erasure still waits");
+    let audit_log = std::fs::read_to_string(cluster.member(1).data_dir().join("audit/audit-00000001.jsonl"))?;
+    ensure!(audit_log.contains(r#""what":"recovered""#));
+    coffer(&cluster, &["audit", "verify"]).await?;
+    commit(&cluster).await?;
+    invariants::hashes_agree(&mut cluster, "north", SOON).await?;
+    coffer(&cluster, &["backup", "flush"]).await?;
+    coffer(&cluster, &["backup", "verify"]).await?;
+    cluster.finish_expecting(&["tenant_revoked", "other_founding"])
+}
