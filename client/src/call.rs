@@ -329,10 +329,13 @@ impl Caller {
         });
     }
 
-    /// A request that carries the replica set's id, once known.
+    /// A request that carries the replica set's id and founding, once known. A channel reconnects by itself, so the member
+    /// that gets the request may be another than the one whose status was checked.
     pub(crate) fn addressed<Q>(&self, mut request: Request<Q>) -> Request<Q> {
         if let Some(cluster) = self.cluster.get() {
             request.metadata_mut().insert(CLUSTER_ID_METADATA, cluster.clone());
+            let founding = cluster.to_str().ok().and_then(|id| self.topology().foundings.prevailing(id));
+            founding.iter().for_each(|founding| founding.add_to(request.metadata_mut()));
         }
         request
     }

@@ -62,6 +62,11 @@ impl Foundings {
         self.answers.insert(address.to_owned(), answer);
     }
 
+    /// The founding of the real replica set with the id `cluster_id`, as far as the client has seen.
+    pub(crate) fn prevailing(&self, cluster_id: &str) -> Option<Founding> {
+        self.prevailing.get(cluster_id).copied()
+    }
+
     /// Records that a call to `address` has failed.
     pub(crate) fn note_failure(&mut self, address: &str) {
         if let Some(answer) = self.answers.get_mut(address) {

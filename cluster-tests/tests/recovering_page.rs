@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bson::doc;
+use coffer_client::status::MemberState;
 use coffer_client::tenants::TenantState;
 use coffer_client::{Isolation, Transaction};
 use coffer_cluster_tests::cli::CliOutput;
-use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
+use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants};
 
 use crate::shell::{Shell, blocks};
 use crate::tenants::{all_are, create};
@@ -106,10 +107,7 @@ async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_har
     follow(&cluster, certify).await?.succeeded()?;
     for id in [4, 5] {
         cluster.member_mut(id).start()?;
-        wait_for("a new member", SOON, async || {
-            cluster.member(id).status().await.map_err(|error| error.to_string())
-        })
-        .await?;
+        cluster.member(id).wait_state(MemberState::Serving, SOON).await?;
     }
     follow(&cluster, add).await?.succeeded()?;
 

@@ -16,6 +16,14 @@ pub fn of_cgroup() -> Option<u64> {
     lowest_limit(&fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup"))
 }
 
+/// The warning for a memory `budget` above the control group's `limit`, both in bytes.
+pub fn budget_warning(budget: u64, limit: Option<u64>) -> Option<String> {
+    let [budget, limit] = [budget, limit.filter(|limit| budget > *limit)?].map(bytesize::ByteSize);
+    Some(format!(
+        "the memory budget of {budget} exceeds the cgroup's limit of {limit}, so the kernel may kill this member: lower limits.memory"
+    ))
+}
+
 /// `groups` has the lines of cgroups(7): `id:controllers:path`, without controllers for version 2.
 fn lowest_limit(groups: &str, root: &Path) -> Option<u64> {
     let mut files = Vec::new();
@@ -95,5 +103,11 @@ mod tests {
         ] {
             assert_eq!(lowest_limit(groups, root.path()), limit, "{groups}");
         }
+    }
+
+    #[test]
+    fn only_a_budget_above_the_limit_is_warned_of() {
+        assert!(budget_warning(2 << 30, Some(1 << 30)).is_some_and(|text| text.contains("limit of 1.0 GiB")));
+        assert_eq!([Some(2 << 30), None].map(|limit| budget_warning(2 << 30, limit)), [None, None]);
     }
 }

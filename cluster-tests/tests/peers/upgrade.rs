@@ -105,6 +105,15 @@ async fn members_of_both_releases_send_each_other_snapshots() -> anyhow::Result<
         invariants::hashes_agree(&mut cluster, "shop", SOON).await?;
         ensure!(cluster.member(absent).output().contains("snapshot received"));
     }
+    // Releases before 0.3.0 lack the call for copies, which the new member tries first.
+    if cluster.member(2).status().await?.version == "0.3.0" {
+        let access_log =
+            std::fs::read_to_string(cluster.member(2).data_dir().join("audit-access/audit-00000001.jsonl"))?;
+        ensure!(
+            !access_log.contains("call_refused"),
+            "the new member made a call that the release lacks: {access_log}"
+        );
+    }
     cluster.finish()
 }
 

@@ -89,13 +89,6 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
             "storage.block_cache and storage.write_buffers leave requests little memory: set limits.memory"
         );
     }
-    if let Some(limit) = machine_memory::of_cgroup().filter(|limit| budget > *limit) {
-        tracing::warn!(
-            budget,
-            limit,
-            "the memory budget exceeds the cgroup's limit, so the kernel may kill this member: lower limits.memory"
-        );
-    }
     // Step 7.
     let access = KeyAccess::new(&config.encryption, identity.member_id)?;
     access.open_files(&config.storage.keyring_dir(), config.health.key_store());
@@ -103,6 +96,10 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
         Member::with_clock(identity, config.member_limits(), host.clock.clone(), host.pause_points.clone());
     member.time().remember(ClockFile::in_dir(data_dir.path()).read());
     member.requests().memory().set_process(machine_memory::process(other_parts));
+    if let Some(warning) = machine_memory::budget_warning(budget, machine_memory::of_cgroup()) {
+        tracing::warn!("{warning}");
+        member.warn(warning);
+    }
     let keys = Keys::new(member.clone(), access);
     let rotator = Rotator::new(keys.clone());
     let options =

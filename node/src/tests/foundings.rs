@@ -4,6 +4,7 @@ use std::fs;
 
 use bson::doc;
 use coffer_replica::MemberState;
+use tonic::Request;
 
 use super::tenants::{count, eventually, insert};
 use super::{ReplicaSet, limits, until};
@@ -26,11 +27,18 @@ fn mount(set: &mut ReplicaSet, id: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_founding_stops_when_the_volumes_come_back_in_turn() {
     let mut set = ReplicaSet::start().await;
-    insert(&set.client(), "shop", vec![doc! {}]).await;
+    let application = set.client();
+    insert(&application, "shop", vec![doc! {}]).await;
     let real = set.leader().await.member.founding().unwrap();
     (1..=3).for_each(|id| unmount(&mut set, id));
     set.elect(3).await;
     assert!(real.prevails_over(&set.leader().await.member.founding().unwrap()));
+    for member in &set.members {
+        let mut request = Request::new(super::insert("c", [doc! {}]));
+        real.add_to(request.metadata_mut());
+        let refused = member.documents().insert(request).await.unwrap_err();
+        assert!(refused.message().contains("another replica set with the same id"), "{refused:?}");
+    }
     // The empty replica set gets a longer log and later votes than the real one.
     for _ in 0..3 {
         eventually(async || set.client().admin().transfer_leader(None).await).await;
@@ -56,7 +64,7 @@ async fn an_empty_founding_stops_when_the_volumes_come_back_in_turn() {
         mount(&mut set, id);
         set.start_member(id).await;
     }
-    assert_eq!(eventually(async || count(&set.client(), "shop").await).await, 1);
+    assert_eq!(eventually(async || count(&application, "shop").await).await, 1);
     set.stop().await;
 }
 

@@ -67,6 +67,8 @@ pub enum Feature {
     Search,
     /// The log records its founding, and calls between members name it.
     Foundings,
+    /// Members report their clocks, disks and priorities to each other.
+    Vitals,
 }
 
 impl Feature {
@@ -89,7 +91,7 @@ impl Feature {
             | Self::StoredVotes
             | Self::Buckets => 12,
             Self::TenantLifecycle | Self::Copies | Self::Search => 13,
-            Self::Foundings => 14,
+            Self::Foundings | Self::Vitals => 14,
         }
     }
 }

@@ -10,9 +10,11 @@ use std::time::{Duration, Instant};
 use coffer_commands::Context;
 use coffer_commands::read::Scope;
 use coffer_commands::write::{Write, begin_in};
+use coffer_proto::founding::Founding;
 use coffer_proto::v1;
 use coffer_proto::v1::ReadConcern;
 use coffer_proto::wire::CLUSTER_ID_METADATA;
+use coffer_replica::NotServing;
 use coffer_replica::RaftWatch;
 use coffer_replica::{Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Uncertainty};
 use metrics::{counter, histogram};
@@ -48,14 +50,20 @@ pub async fn answer<T>(
 }
 
 /// Refuses a call that names another replica set: documents must not end up in the wrong one because an address was given
-/// away.
+/// away. That includes a call for a founding that prevails over this member's.
 fn check_cluster(context: &Context, metadata: &MetadataMap) -> Result<(), ServiceError> {
     let ours = context.member.identity().cluster_id.as_str();
     match metadata.get(CLUSTER_ID_METADATA) {
         Some(meant) if meant.as_bytes() != ours.as_bytes() => {
             Err(ServiceError::OtherCluster(ours.to_owned()))
         }
-        Some(_) | None => Ok(()),
+        Some(_) | None => match Founding::from_metadata(metadata).zip(context.member.founding()) {
+            Some((meant, own)) if meant.prevails_over(&own) => Err(ServiceError::NotServing(NotServing {
+                state: context.member.state(),
+                reason: format!("it belongs to another replica set with the same id, {own}"),
+            })),
+            _ => Ok(()),
+        },
     }
 }
 

@@ -23,6 +23,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the command waits for an election to end before its first step.
 const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
+/// How long the command waits for the new member to finish its start.
+const START_WAIT: Duration = Duration::from_secs(15);
+
 /// The shortest time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -173,7 +176,7 @@ async fn check_new_member(
     args: &ReplaceMember,
 ) -> Result<(), Failure> {
     let ReplaceMember { new_id, address, .. } = args;
-    let status = match admin.status(address).await {
+    let status = match status_after_start(admin, address).await {
         Ok(status) => status,
         Err(error @ Error::Invalid(_)) => return Err(error.into()),
         Err(error) => {
@@ -195,6 +198,18 @@ async fn check_new_member(
         return Ok(());
     };
     Err(Failure::Refused(format!("the process at {address} {problem}: fix that, and run this command again")))
+}
+
+/// The status of the member at `address`. Waits briefly for a member that has just been started, and doesn't serve yet.
+async fn status_after_start(admin: &Admin, address: &str) -> Result<StatusResponse, Error> {
+    let began = Instant::now();
+    loop {
+        let status = admin.status(address).await?;
+        if status.state() == MemberState::Serving || began.elapsed() >= START_WAIT {
+            return Ok(status);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Promotes the learner `id` as soon as the leader accepts that, and reports the progress meanwhile. Outlasts elections
