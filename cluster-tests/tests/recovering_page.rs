@@ -8,6 +8,7 @@ use coffer_client::status::MemberState;
 use coffer_client::tenants::TenantState;
 use coffer_client::{Isolation, Transaction};
 use coffer_cluster_tests::cli::CliOutput;
+use coffer_cluster_tests::files::copy_folder;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants};
 
 use crate::shell::{Shell, blocks};
@@ -93,13 +94,19 @@ async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_har
     let done = follow(&cluster, make_new_set).await?.succeeded()?.stdout;
     ensure!(done.contains("ids from 4 on") && !done.contains("took 0 entries"), "{done}");
     let lost = [2, 3].map(|id| cluster.member(id).config());
+    let first_members = cluster
+        .members()
+        .iter()
+        .map(|member| format!("{{ id = {}, address = \"{}\" }}", member.id(), member.address()));
+    let first_members = format!("[{}]", Vec::from_iter(first_members).join(", "));
     cluster.forget(2);
     cluster.forget(3);
     cluster.member_mut(1).start()?;
     cluster.wait_serving(SOON).await?;
 
     for id in [4, 5] {
-        cluster.new_member(id)?;
+        // The page copies the survivor's configuration, which still names the lost members.
+        cluster.new_member(id)?.configure(|settings| _ = settings.raw("cluster.members", &first_members))?;
         // This configures the member for TLS. The page makes the certificate.
         cluster.certify(id).await?;
         std::fs::remove_file(cluster.pem(&format!("member-{id}")))?;
@@ -133,4 +140,35 @@ async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_har
     coffer(&cluster, &["backup", "flush"]).await?;
     coffer(&cluster, &["backup", "verify"]).await?;
     cluster.finish_expecting(&["tenant_revoked", "other_founding"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_recovery_leaves_out_the_backups_that_the_first_has_left_behind() -> anyhow::Result<()> {
+    let mut cluster = ClusterBuilder::new("recovering-twice").start().await?;
+    let store = cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    coffer(&cluster, &["backup", "set", "--to", &store]).await?;
+    coffer(&cluster, &["backup", "now"]).await?;
+    coffer(&cluster, &["insert", "shop.c", "{}"]).await?;
+    cluster.wait_converged(SOON).await?;
+    cluster.member_mut(1).kill();
+    for _ in 0..40 {
+        cluster.client()?.database("shop").collection("c").insert_one(doc! {}).await?;
+    }
+    cluster.join(4).await?;
+    coffer(&cluster, &["backup", "flush"]).await?;
+    cluster.kill_all()?;
+    [2, 3, 4].into_iter().for_each(|id| cluster.forget(id));
+    let copy = cluster.folder().join("copy");
+    copy_folder(&cluster.member(1).data_dir(), &copy)?;
+    let with_backups = ["recover", "--make-new-set", "--data-dir", &copy.display().to_string()];
+    let done = cluster.member(1).cofferd(&with_backups).await?.succeeded()?.stdout;
+    ensure!(done.contains("ids from 5 on"), "only the backups know of member 4: {done}");
+
+    cluster.member(1).cofferd(&["recover", "--make-new-set", "--without-backups"]).await?.succeeded()?;
+    let done = cluster.member(1).cofferd(&["recover", "--make-new-set"]).await?.succeeded()?.stdout;
+    ensure!(done.contains("took 0 entries"), "{done}");
+    cluster.member_mut(1).start()?;
+    ensure!(coffer(&cluster, &["count", "shop.c"]).await?.trim() == "1");
+    cluster.finish_expecting(&["backup_diverged"])
 }

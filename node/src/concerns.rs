@@ -7,8 +7,7 @@ use coffer_replica::addresses::unstored_addresses;
 use coffer_replica::{Concern, Member, RaftView};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
-use crate::boot::write_marker;
-use crate::config::{ClusterSection, Config};
+use crate::config::ClusterSection;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -19,24 +18,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const MOVE_IS_OVER: &str =
     "the replica set has stored all addresses in cluster.members: remove cluster.moved";
 
-/// Runs until it is dropped. Also writes the marker of `cluster.marker_dir`, once the member belongs to a replica set.
-pub(crate) async fn monitor_set(member: &Member, config: &Config) -> Infallible {
-    let cluster = &config.cluster;
-    let mut lacks_marker = true;
+/// Runs until it is dropped.
+pub(crate) async fn monitor_set(member: &Member, cluster: &ClusterSection) -> Infallible {
     let Ok(serving) = member.serving() else { return std::future::pending().await };
     // A member that has just started hears of its leader in a moment.
     let mut ticks = interval_at(Instant::now() + Duration::from_secs(2), POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        if lacks_marker && serving.log.flushed().is_some() {
-            lacks_marker = false;
-            if let Err(error) = coffer_storage::blocking(|| write_marker(config)) {
-                member.warn(format!(
-                    "can't write to cluster.marker_dir, so an unmounted volume would go unnoticed: {error}"
-                ));
-            }
-        }
         if cluster.moved && unstored_addresses(&serving, &cluster.addresses()).is_empty() {
             member.warn(MOVE_IS_OVER);
         }

@@ -11,6 +11,7 @@ use coffer_replica::{complete_joint_membership, each_term};
 
 use crate::compare::compare;
 use crate::config::Config;
+use crate::lost_members;
 
 /// Runs until it is dropped.
 pub(crate) async fn lead(
@@ -27,6 +28,7 @@ pub(crate) async fn lead(
         tokio::select! {
             never = complete_joint_membership(&serving.raft) => never,
             never = follow_move(&rotator.member, serving, addresses), if config.cluster.moved => never,
+            never = lost_members::publish(serving) => never,
             never = coordinate(rotator, serving) => never,
             never = maintenance::work(commands, serving, term, options.expiry_interval.0) => never,
             never = coffer_keys::tenants::lead(&rotator.keys, serving, policy) => never,

@@ -19,6 +19,7 @@ pub mod init_config;
 mod leader;
 mod lifecycle;
 mod logging;
+mod lost_members;
 mod machine_memory;
 mod manual;
 pub mod metrics;

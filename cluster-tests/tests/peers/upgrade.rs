@@ -177,6 +177,14 @@ async fn an_upgrade_that_holds_the_release_goes_back_with_all_data() -> anyhow::
     ensure!(cluster.client()?.admin().finish_upgrade().await?.was_held);
     cluster.wait_converged(SOON).await?;
     ensure!(cluster.member(1).status().await?.release_in_force == env!("CARGO_PKG_VERSION"));
+
+    // There is no way back now.
+    let member = cluster.member_mut(3);
+    member.terminate()?;
+    member.exited(SOON).await?;
+    member.set_program(released.cofferd.clone());
+    member.set_environment(Vec::new());
+    ensure!(member.start_refused(74, SOON).await?.contains("later release"));
     cluster.finish()
 }
 

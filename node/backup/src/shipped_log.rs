@@ -18,11 +18,11 @@ pub struct ShippedLog {
 }
 
 impl ShippedLog {
-    /// Lists the stores that `engine` has a record of. Returns `None` if backups were never set up.
+    /// Lists the stores that `engine` has a record of, without the chains of a history that `log` has left. Returns `None` if backups were never set up.
     ///
     /// # Errors
-    /// The current store can't be read.
-    pub fn read(backups: &Backups, engine: &Engine) -> Result<Option<Self>> {
+    /// The current store can't be read, or a chain that is further than `log` doesn't open.
+    pub fn read(backups: &Backups, engine: &Engine, log: &LogStore) -> Result<Option<Self>> {
         let record = record::read(engine)?;
         let Some((current, former)) = record.stores.split_last() else { return Ok(None) };
         let read = |id| {
@@ -34,7 +34,13 @@ impl ShippedLog {
         // Chains that the record lacks count too, because they may have begun after the survivor's last entry.
         let mut catalog = read(current.id)?;
         former.iter().filter_map(|store| read(store.id).ok()).for_each(|other| catalog.merge(Ok(other), 0));
-        Ok(Some(Self { catalog, cmks: backups.cmks(&record) }))
+        let cmks = backups.cmks(&record);
+        for chain in std::mem::take(&mut catalog.chains) {
+            if !is_abandoned(&chain, &cmks, log)? {
+                catalog.chains.push(chain);
+            }
+        }
+        Ok(Some(Self { catalog, cmks }))
     }
 
     /// The index of the last entry that the stores have, in their log or in a backup, and the time up to which they have all writes.
@@ -93,6 +99,20 @@ impl ShippedLog {
             (!segments.is_empty()).then_some((chain, segments))
         })
     }
+}
+
+/// Whether `chain` goes beyond the committed entries of `log` in an earlier term than theirs. An earlier recovery has then left its entries
+/// behind.
+fn is_abandoned(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> Result<bool> {
+    let Some(committed) = log.committed().max(log.purged()) else { return Ok(false) };
+    let beyond = chain.segments.iter().filter(|name| name.first < name.end && name.end > committed.index + 1);
+    let last_term = match beyond.max_by_key(|name| name.end) {
+        Some(name) => chain.open(cmks)?.segment(*name)?.described(name.end - 1).map(|entry| entry.term),
+        None => {
+            chain.backups.last().filter(|backup| backup.log_index > committed.index).map(|backup| backup.term)
+        }
+    };
+    Ok(last_term.is_some_and(|term| term < *committed.leader_id))
 }
 
 fn first_uncommitted(log: &LogStore) -> u64 {

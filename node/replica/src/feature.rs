@@ -1,6 +1,7 @@
 //! The feature version in force, which limits what commands may use during a rolling upgrade, and the task that raises
 //! it once all members support a higher version.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -20,6 +21,9 @@ use crate::time::Deadline;
 /// How often [`raise_features`] checks the versions that members have reported, and how long it waits after failing to
 /// write the record.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How often the leader looks for members that run an older program than the release in force.
+const DOWNGRADE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timeout for writing the system record of a feature version.
 const RECORD_LIMIT: Duration = Duration::from_secs(5);
@@ -63,13 +67,12 @@ pub(crate) fn require_version(in_force: Features, version: u32) -> Result<(), Re
 }
 
 /// Raises the feature version in force, by writing a system record whenever all members have reported a higher version
-/// than the recorded one. The write succeeds only on the leader. Never returns, and stays idle once this program's own
-/// version is recorded.
+/// than the recorded one. The write succeeds only on the leader. Never returns.
 pub async fn raise_features(serving: &Serving) -> Infallible {
     loop {
         let recorded = serving.engine.system().recorded_features();
         if recorded == Some(Features::OWN) {
-            return std::future::pending().await;
+            return stop_downgraded_members(serving).await;
         }
         let mut metrics = serving.raft.metrics();
         let heard = {
@@ -80,6 +83,27 @@ pub async fn raise_features(serving: &Serving) -> Infallible {
             drop(timeout(POLL_INTERVAL, metrics.changed()).await);
         } else if !record(serving, heard, RECORD_LIMIT).await {
             sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Repeats the record of this program's features for each start of a member that reports earlier ones. The write changes nothing, but an
+/// older program can't apply it, and exits. Without it, a downgraded member would serve until some later command needs a new feature.
+async fn stop_downgraded_members(serving: &Serving) -> Infallible {
+    let mut told = BTreeMap::new();
+    loop {
+        sleep(DOWNGRADE_INTERVAL).await;
+        let members: Vec<u64> =
+            serving.with_view(|view| view.membership().nodes().map(|(id, _)| *id).collect());
+        for id in members {
+            let stamp = serving
+                .log
+                .peer_memory()
+                .stamp_of(id)
+                .filter(|stamp| Features::of(stamp.feature) < Features::OWN);
+            if stamp.is_some_and(|stamp| told.insert(id, stamp.incarnation) != Some(stamp.incarnation)) {
+                record(serving, Features::OWN, RECORD_LIMIT).await;
+            }
         }
     }
 }

@@ -1,9 +1,12 @@
 //! Keeps a member whose volume is not mounted from founding a second, empty replica set. The data directory can't tell that case from a first
 //! start, so the evidence comes from outside: `cluster.may_found`, or a marker file in `cluster.marker_dir`.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 
 use coffer_disk::machine_disk;
+use coffer_replica::Member;
+use coffer_storage::{LogStore, blocking};
 
 use super::{BootError, is_first};
 use crate::config::Config;
@@ -23,11 +26,19 @@ pub(crate) fn check_may_be_empty(config: &Config) -> Result<(), BootError> {
     Err(BootError::Empty { path: config.storage.data_dir.clone(), why })
 }
 
-/// Creates the marker, if `cluster.marker_dir` is set. Call this once the member's log belongs to a replica set on stable storage. Blocks.
-///
-/// # Errors
-/// The marker can't be written.
-pub(crate) fn write_marker(config: &Config) -> std::io::Result<()> {
+/// Creates the marker as soon as the member's `log` has an entry on stable storage, if `cluster.marker_dir` is set. Never returns.
+pub(crate) async fn keep_marker(member: &Member, log: &LogStore, config: &Config) -> Infallible {
+    if log.wait_flushed(0).await.is_ok()
+        && let Err(error) = blocking(|| write_marker(config))
+    {
+        member.warn(format!(
+            "can't write to cluster.marker_dir, so an unmounted volume would go unnoticed: {error}"
+        ));
+    }
+    std::future::pending().await
+}
+
+fn write_marker(config: &Config) -> std::io::Result<()> {
     let Some(marker) = marker(config).filter(|marker| !marker.exists()) else { return Ok(()) };
     let disk = machine_disk();
     disk.create_dir_all(&config.cluster.marker_dir)?;

@@ -50,6 +50,7 @@ use coffer_keyring::{Keyring, KeystoreError, SealedKeystore};
 use coffer_keys::Keys;
 use coffer_keys::cmk::{KmsStatus, Unsealing, warn_of_local};
 use coffer_keys::rotation::{Rotator, may_turn_off};
+use coffer_proto::founding::Founding;
 use coffer_replica::{MemberIdentity, MemberState, has_cluster};
 use coffer_storage::raft::Raft;
 use coffer_storage::{
@@ -62,7 +63,7 @@ use unseal::{Unseal, Unsealed, adopt_cached};
 use crate::config::{Config, Size};
 
 pub(crate) use data_dir::DataDir;
-pub(crate) use empty_directory::{check_may_be_empty, write_marker};
+pub(crate) use empty_directory::{check_may_be_empty, keep_marker};
 pub use error::BootError;
 pub(crate) use identity_file::IdentityFile;
 pub(crate) use origin::Origin;
@@ -121,7 +122,10 @@ pub(crate) async fn bring_up(
         let keyring = keyring.clone();
         blocking(move || LogStore::open(&options, &keyring)).await??
     };
-    config.cluster.held_features().into_iter().for_each(|features| log.peer_memory().hold(features));
+    // Earlier releases can't join a founding that they don't know, so such a replica set has no way back to keep.
+    if let Some(features) = config.cluster.held_features().filter(|_| log.founding() == Founding::default()) {
+        log.peer_memory().hold(features);
+    }
     let started = has_cluster(&log);
     if !started {
         check_may_be_empty(config)?;
@@ -161,7 +165,7 @@ pub(crate) async fn bring_up(
     let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
     // Step 17.
     if starts_set {
-        raft::start_set(&keys.member, &raft, &log, &config.cluster).await?;
+        raft::start_set(&keys.member, &raft, peers.oldest_program(), &config.cluster).await?;
     }
     Ok(Running { raft, engine, log, checkpointer, repair_failure })
 }

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::PeerStamp;
+use coffer_proto::internal::v1::recall_response::Answer;
 use coffer_replica::transport::{PeerAnswer, ask_peer_record};
 use coffer_replica::{Member, MemberState};
 use coffer_storage::raft::wire;
-use coffer_storage::{FEATURE, LogStore};
+use coffer_storage::{FEATURE, Features, LogStore};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep_until};
 
@@ -34,6 +35,13 @@ pub(crate) struct Peers {
     rule: RollbackCheck,
     /// The earliest start of the next round of questions. `None` before the first round.
     next_round: Option<Instant>,
+    /// Whether this member is empty and not among the configured members, and so waits to be added.
+    is_joining: bool,
+    /// Whether a member of a recovered replica set has answered that it has never seen this joining member. The configured members may be the
+    /// lost ones, so no majority of them can be awaited.
+    is_new_to_recovered_set: bool,
+    /// The features of the oldest program among this member and the peers that have answered.
+    oldest_program: Features,
 }
 
 impl Peers {
@@ -60,7 +68,22 @@ impl Peers {
             feature: FEATURE,
         };
         let rule = RollbackCheck::new(own, addresses.keys().copied().collect());
-        Self { member, addresses, limit, log: log.clone(), rule, next_round: None }
+        Self {
+            is_joining: member.founding().is_none() && cluster.own_address().is_none(),
+            member,
+            addresses,
+            limit,
+            log: log.clone(),
+            rule,
+            next_round: None,
+            is_new_to_recovered_set: false,
+            oldest_program: Features::OWN,
+        }
+    }
+
+    /// The features of the oldest program among this member and the peers that have answered, whatever release they hold in force.
+    pub(crate) fn oldest_program(&self) -> Features {
+        self.oldest_program
     }
 
     /// Asks the peers until those that have answered are a majority together with this member. There is no time limit.
@@ -68,7 +91,9 @@ impl Peers {
     /// # Errors
     /// [`BootError::RolledBack`] if a peer remembers a later state of this member than the data directory has.
     pub(crate) async fn ask_majority(&mut self) -> Result<(), BootError> {
-        while let RollbackVerdict::Ask(silent) = self.rule.verdict() {
+        while let RollbackVerdict::Ask(silent) = self.rule.verdict()
+            && !self.is_new_to_recovered_set
+        {
             self.round(
                 &silent,
                 "the rollback check needs answers from a majority of the members, including this one",
@@ -124,11 +149,14 @@ impl Peers {
                 Ok(PeerAnswer { other_founding: Some(theirs), .. }) => {
                     self.member.meet_founding(peer, theirs)
                 }
-                Ok(PeerAnswer { record, feature, .. }) => {
+                Ok(PeerAnswer { record, feature, program_feature, was_recovered, .. }) => {
                     // Record the peer's feature version, so that the first leader of a new replica set knows which
                     // features all members support before it proposes its first command.
                     self.log.peer_memory().note_feature(peer, feature);
+                    self.oldest_program = self.oldest_program.min(Features::of(program_feature));
                     self.rule.heard(peer, &record)?;
+                    self.is_new_to_recovered_set |=
+                        self.is_joining && was_recovered && matches!(record, Answer::NeverSeen(_));
                 }
                 Err(error) => tracing::debug!(peer, %error, "a peer did not answer the rollback check"),
             }

@@ -64,21 +64,22 @@ pub(crate) fn run(
 }
 
 /// Initializes a new replica set whose voters are the configured members. Does nothing if this member already belongs
-/// to a replica set.
+/// to a replica set. `oldest_program` has the features that the programs of all members know.
 ///
 /// # Errors
 /// The log has failed, or Raft has stopped.
 pub(crate) async fn start_set(
     member: &Member,
     raft: &Raft,
-    log: &LogStore,
+    oldest_program: Features,
     cluster: &ClusterSection,
 ) -> Result<(), BootError> {
     let members = cluster.addresses();
-    let mut peers = members.keys().filter(|id| **id != cluster.member_id);
-    let all_know_foundings = member.offered_features().has(Feature::Foundings)
-        && peers.all(|id| Features::of(log.peer_memory().feature(*id)).has(Feature::Foundings));
-    let founding = if all_know_foundings { new_founding(member.now_ms()) } else { Founding::default() };
+    let founding = if oldest_program.has(Feature::Foundings) {
+        new_founding(member.now_ms())
+    } else {
+        Founding::default()
+    };
     // A leader can have called since Raft was started.
     if member.founding().is_some() || member.join_founding(founding)? != founding {
         return Ok(());

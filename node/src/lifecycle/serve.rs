@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::start::StartedMember;
 use super::{AUDIT_CLOSE, Ended, StopRequest, drain, stop_requested};
 use crate::announce::{announce_stopping, report_leadership};
-use crate::boot::Running;
+use crate::boot::{Running, keep_marker};
 use crate::concerns::monitor_set;
 use crate::exit::Exit;
 use crate::vitals::{self, ClockFile, NeedsRepair};
@@ -70,7 +70,8 @@ pub(super) async fn serve(
         own_tasks.spawn(vitals::watch(keys.clone(), serving, clock_file, repair_failure));
     }
     let end = tokio::select! {
-        never = monitor_set(member, config) => match never {},
+        never = keep_marker(member, &log, config) => match never {},
+        never = monitor_set(member, &config.cluster) => match never {},
         never = report_leadership(&raft) => match never {},
         never = capacity::watch(keys) => match never {},
         never = rotation::complete_rotations(rotator) => match never {},

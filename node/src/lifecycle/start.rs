@@ -94,7 +94,9 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
     access.open_files(&config.storage.keyring_dir(), config.health.key_store());
     let member =
         Member::with_clock(identity, config.member_limits(), host.clock.clone(), host.pause_points.clone());
-    member.time().remember(ClockFile::in_dir(data_dir.path()).read());
+    if let Some(times) = ClockFile::in_dir(data_dir.path()).read() {
+        member.time().remember(Some(times.trusted_ms), times.wrong_reading_ms);
+    }
     member.requests().memory().set_process(machine_memory::process(other_parts));
     if let Some(warning) = machine_memory::budget_warning(budget, machine_memory::of_cgroup()) {
         tracing::warn!("{warning}");

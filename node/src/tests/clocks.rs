@@ -127,6 +127,29 @@ async fn clocks_that_return_end_the_doubt_without_an_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restart_of_all_members_does_not_end_the_doubt_after_a_jump() {
+    let (mut set, _) = start_with_perishables().await;
+    // A stop of this length would need no confirmation.
+    set.set_clocks(DAY_MS / 48);
+    for id in 1..=3 {
+        let file = set.data_dir(id).join("clock.json");
+        until("the stored jump", || async {
+            std::fs::read_to_string(&file).is_ok_and(|text| text.contains("wrong_reading_ms"))
+        })
+        .await;
+    }
+    (1..=3).for_each(|id| set.kill(id));
+    for id in 1..=3 {
+        set.launch(id).await;
+    }
+    until_alert(&set, "time_unconfirmed").await;
+    assert!(set.members.iter().all(|member| member.member.time().trusted_now_ms().is_none()));
+    set.set_clocks(-DAY_MS / 48);
+    until_all_trust_the_time(&set).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_set_that_was_stopped_for_days_waits_before_it_erases() {
     let (mut set, client) = start_with_perishables().await;
     for id in 1..=3 {

@@ -146,6 +146,27 @@ async fn a_damaged_member_stays_while_the_majority_needs_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_with_different_damaged_databases_repair_each_other() {
+    let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
+    let other = set.leader().await.serving().engine.databases().id("other").unwrap();
+    // No peer of member 1 has both databases intact.
+    for (id, database) in [(1, shop), (2, shop), (3, other)] {
+        set.kill(id);
+        cut(&table(&set, id, database));
+    }
+    // The members 2 and 3 can't leave before member 1 is back.
+    for id in [2, 3] {
+        set.launch(id).await;
+    }
+    set.launch(1).await;
+    for id in 1..=3 {
+        let_repair(&mut set, id).await;
+    }
+    check_whole(&set, 1, DOCUMENTS).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_member_reports_the_damage_and_serves_its_other_databases() {
     let (mut set, shop) = start_with_tables(1, Span::millis(0)).await;
     set.kill(1);

@@ -1,23 +1,33 @@
 //! A replica set that keeps the last release in force. `make upgrade` goes back to that release's programs.
 
+use std::collections::BTreeMap;
+
 use bson::doc;
 use coffer_proto::founding::Founding;
 use coffer_proto::v1::FinishUpgradeRequest;
+use coffer_replica::start_set;
 use coffer_storage::Features;
 
 use super::tenants::{eventually, insert};
-use super::{ReplicaSet, limits};
+use super::{ReplicaSet, limits, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_member_holds_the_older_release_until_the_upgrade_is_finished() {
     let mut set = ReplicaSet::new(limits(), 1 << 30, false);
     "0.3.0".clone_into(&mut set.config.cluster.hold_release);
-    set.elect(3).await;
-    assert_eq!(
-        set.leader().await.member.founding(),
-        Some(Founding::default()),
-        "release 0.3.0 knows no other"
-    );
+    // The test founds the replica set as release 0.3.0 does.
+    let mut addresses = BTreeMap::new();
+    for id in 1..=3 {
+        addresses.insert(id, set.start_member(id).await.address.clone());
+    }
+    set.member(1).member.join_founding(Founding::default()).unwrap();
+    start_set(&set.member(1).raft(), addresses).await.unwrap();
+    until("the older release in force", || async {
+        set.members
+            .iter()
+            .all(|member| member.serving().engine.system().recorded_features() == Some(Features::HOLDABLE[0]))
+    })
+    .await;
 
     // Only member 3 still holds the release, and it is down while a member without the option leads.
     set.config.cluster.hold_release.clear();

@@ -14,7 +14,7 @@ use coffer_keyring::kms::local::LocalKmsAdmin;
 use coffer_keyring::kms::{KeyName, Region};
 use coffer_keys::cmk::Provider;
 use coffer_replica::{Limits, MemberState, PausePoint, PausePoints, Span};
-use coffer_storage::Clock;
+use coffer_storage::{Clock, Features};
 use coffer_testkit::SimDisk;
 use openraft::async_runtime::watch::WatchReceiver;
 use tempfile::TempDir;
@@ -166,7 +166,7 @@ impl ReplicaSet {
                 let engine = leader.serving().engine.clone();
                 let published = leader.raft().metrics().borrow_watched().last_applied;
                 let reports = engine.system().records(coffer_storage::SystemKind::MemberKeys).unwrap();
-                engine.system().recorded_features() == Some(leader.member.offered_features())
+                engine.system().recorded_features() == Some(Features::OWN)
                     && self.members.iter().all(|member| member.member.time().trusted_now_ms().is_some())
                     && reports.len() == self.members.len()
                     && published == engine.databases().applied()

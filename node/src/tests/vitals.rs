@@ -36,7 +36,7 @@ async fn writes_resume_while_the_leaders_disk_hangs_and_an_alert_names_the_disk(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_stays_while_all_disks_hang() {
+async fn a_leader_stays_and_raises_an_alert_while_all_disks_hang() {
     let set = ReplicaSet::start_on_simulated_disks().await;
     let rows = set.client().database("shop").collection("rows");
     rows.insert_one(doc! {}).await.unwrap();
@@ -46,11 +46,26 @@ async fn a_leader_stays_while_all_disks_hang() {
     let release = async {
         let has_hung_long = |member: &TestMember| member.serving().log.disk_delay() > Duration::from_secs(6);
         until("a long wait for all disks", || async { set.members.iter().all(has_hung_long) }).await;
-        assert!(!leader.has_alert("disk_slow"));
+        until("the alert", || async { leader.has_alert("disk_slow") }).await;
         set.disks.values().for_each(|disk| disk.release_syncs());
     };
     tokio::join!(rows.insert_one(doc! {}), release).0.unwrap();
     assert_eq!(set.leader().await.term(), term);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_measures_its_disk_without_any_entry_to_write() {
+    let set = ReplicaSet::start_on_simulated_disks().await;
+    let follower = set.follower().await;
+    let log = follower.serving().log.clone();
+    set.disks[&follower.id].hold_syncs("");
+    until("a measured delay", || async {
+        log.probe_disk(Duration::ZERO);
+        log.disk_delay() > Duration::from_millis(500)
+    })
+    .await;
+    set.disks[&follower.id].release_syncs();
     set.stop().await;
 }
 

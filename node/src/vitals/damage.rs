@@ -39,6 +39,9 @@ impl DamageWatch {
                 Some(format!("its repair has failed ({why})"))
             }
             _ if !record.is_saved() => Some("the disk doesn't take the file damaged.json".to_owned()),
+            _ if round.vitals.len() == 1 && !round.older_peers.is_empty() => {
+                Some("its repair waits until another member runs release 0.4.0 or later".to_owned())
+            }
             _ if !can_be_spared(keys.member.identity().member_id.0, round) => {
                 Some("its repair waits until a healthy majority can do without this member".to_owned())
             }
@@ -52,12 +55,13 @@ impl DamageWatch {
     }
 }
 
-/// Whether a majority remains while the member `own` is away, and some peer has a healthy copy. Damaged members go in the order of their ids.
+/// Whether a majority remains while the member `own` is away. Damaged members go in the order of their ids. Each can still supply the
+/// databases that are healthy on it.
 fn can_be_spared(own: u64, round: &Round) -> bool {
     let peers = || round.vitals.iter().filter(|(id, _)| **id != own);
     let stays = |id: &u64, vitals: &Vitals| vitals.may_lead && (!vitals.has_damage || *id > own);
     let staying = peers().filter(|(id, vitals)| round.voters.contains(id) && stays(id, vitals)).count();
-    staying > round.voters.len() / 2 && peers().any(|(_, vitals)| !vitals.has_damage)
+    staying + round.older_peers.intersection(&round.voters).count() > round.voters.len() / 2
 }
 
 #[cfg(test)]
@@ -72,11 +76,12 @@ mod tests {
     }
 
     #[test]
-    fn one_damaged_member_leaves_at_a_time_and_only_for_a_healthy_copy() {
+    fn one_damaged_member_leaves_at_a_time_and_only_if_a_majority_stays() {
         assert!(can_be_spared(2, &round(&[(1, false), (2, true), (3, false)])));
         assert!(!can_be_spared(2, &round(&[(1, false), (2, true)])), "member 3 is down");
         let two_damaged = round(&[(1, true), (2, true), (3, false)]);
         assert_eq!([1, 2].map(|id| can_be_spared(id, &two_damaged)), [true, false]);
-        assert!(!can_be_spared(1, &round(&[(1, true), (2, true), (3, true)])), "nobody has a healthy copy");
+        let mixed = Round { older_peers: [3].into(), ..round(&[(1, true), (2, false)]) };
+        assert!(can_be_spared(1, &mixed), "a member of an older release votes too");
     }
 }

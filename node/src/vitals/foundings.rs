@@ -9,9 +9,10 @@ use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_replica::Serving;
 use futures::future::join_all;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 
 use super::round::Round;
+use crate::lost_members;
 
 /// The least time between two searches.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -25,30 +26,31 @@ pub(super) struct FoundingSearch {
 
 impl FoundingSearch {
     /// Starts a search, unless the last one is running or recent.
-    pub(super) fn take(&mut self, keys: &Arc<Keys>, serving: &Serving, round: &Round) {
+    pub(super) fn take(&mut self, keys: &Arc<Keys>, serving: &Arc<Serving>, round: &Round) {
         while self.running.try_join_next().is_some() {}
         if !self.running.is_empty() || self.began.is_some_and(|began| began.elapsed() < INTERVAL) {
             return;
         }
-        let member = &keys.member;
-        let peers = member.peers();
-        let mut suspects = serving.log.lost_members();
-        // A new member may have taken over the machine of a lost one.
-        suspects.retain(|_, address| {
-            *address != member.identity().address && !peers.values().any(|known| known == address)
-        });
-        suspects.extend(
-            peers
-                .into_iter()
-                .filter(|(id, _)| !round.vitals.contains_key(id) && !round.older_peers.contains(id)),
-        );
+        let mut silent = keys.member.peers();
+        silent.retain(|id, _| !round.vitals.contains_key(id) && !round.older_peers.contains(id));
         self.began = Some(Instant::now());
-        self.running.spawn(search(keys.clone(), suspects));
+        self.running.spawn(search(keys.clone(), serving.clone(), silent));
     }
 }
 
-async fn search(keys: Arc<Keys>, suspects: BTreeMap<u64, String>) {
+/// Compares foundings with the `silent` peers and with the lost members, and raises an alert for each of another founding.
+async fn search(keys: Arc<Keys>, serving: Arc<Serving>, silent: BTreeMap<u64, String>) {
     let member = &keys.member;
+    let mut suspects = BTreeMap::new();
+    if member.founding().is_some_and(|founding| founding.recoveries > 0) {
+        suspects = spawn_blocking(move || lost_members::read(&serving)).await.unwrap_or_default();
+    }
+    // A new member may have taken over the machine of a lost one.
+    let peers = member.peers();
+    suspects.retain(|_, address| {
+        *address != member.identity().address && !peers.values().any(|known| known == address)
+    });
+    suspects.extend(silent);
     let compare = |(id, address): (u64, String)| async move {
         let theirs = member.compare_foundings(id, member.dialled(id, &address)).await?;
         Some((

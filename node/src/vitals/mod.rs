@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
+use coffer_proto::internal::v1::Vitals;
 use coffer_replica::{Ineligible, Serving, hand_over};
 use tokio::time::sleep;
 
@@ -26,7 +27,7 @@ pub(crate) use self::clock_file::ClockFile;
 use self::damage::DamageWatch;
 use self::foundings::FoundingSearch;
 use self::round::{Poller, Round};
-use self::successor::{Candidate, Succession};
+use self::successor::{Candidate, MIN_SLOW_DELAY, Succession};
 use self::time::TimeWatch;
 
 /// The pause between two rounds.
@@ -34,6 +35,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause between two rounds while the member lacks a leader or the time, so that the member notices their return quickly.
 const QUICK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A disk that takes this long raises an alert even if the other disks are no quicker.
+const HUNG_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a transfer of leadership may take. Rounds pause meanwhile, so this must be shorter than a confirmation of the leader lasts.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,12 +56,14 @@ pub(crate) async fn watch(
     let damage = DamageWatch::new(repair_failure);
     let mut foundings = FoundingSearch::default();
     let mut poller = Poller::default();
+    let mut stalled_at = None;
     let mut time = TimeWatch::new(clock_file);
     let mut succession = Succession::default();
     loop {
         let round = poller.poll(&keys, &serving).await;
         time.take(&keys, &serving, &round);
         note_leader(&serving, &round);
+        probe_disk(&serving, &mut stalled_at);
         foundings.take(&keys, &serving, &round);
         if damage.take(&keys, &serving, &round) {
             return NeedsRepair;
@@ -74,6 +80,15 @@ pub(crate) async fn watch(
         let is_missing_something = serving.lacks_leader() || keys.member.time().belief().time_ms.is_none();
         sleep(if is_missing_something { QUICK_INTERVAL } else { INTERVAL }).await;
     }
+}
+
+/// Has the log measure its disk if that was slow, or if apply stands still. An apply that waits for the disk holds up further writes, so the
+/// log would get nothing to measure by. `stalled_at` is the applied index of the last round in which apply was behind.
+fn probe_disk(serving: &Serving, stalled_at: &mut Option<u64>) {
+    let applied = serving.engine.databases().published_index();
+    let behind_at = serving.log.committed().is_some_and(|id| id.index > applied).then_some(applied);
+    let stands_still = behind_at.is_some() && std::mem::replace(stalled_at, behind_at) == behind_at;
+    serving.log.probe_disk(if stands_still { Duration::ZERO } else { MIN_SLOW_DELAY });
 }
 
 /// Records when a majority last confirmed the leader that this member follows.
@@ -108,7 +123,10 @@ fn candidates(keys: &Keys, serving: &Serving, round: &Round) -> BTreeMap<u64, Ca
 /// The leader raises these alerts, because a member with a hung disk may be unable to report its own.
 fn alert_slow_disks(keys: &Keys, round: &Round, succession: &Succession) {
     let mut subjects = Vec::new();
-    for (id, vitals) in round.vitals.iter().filter(|(id, _)| succession.has_slow_disk(**id)) {
+    let hangs = |vitals: &Vitals| Duration::from_millis(vitals.disk_delay_ms) >= HUNG_AFTER;
+    for (id, vitals) in
+        round.vitals.iter().filter(|(id, vitals)| succession.has_slow_disk(**id) || hangs(vitals))
+    {
         let text = format!(
             "the disk of member {id}, with {}, hangs or is far slower than the others",
             vitals.data_dir

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 /// A disk that delays the log by less than this is never slow.
-const MIN_SLOW_DELAY: Duration = Duration::from_secs(1);
+pub(super) const MIN_SLOW_DELAY: Duration = Duration::from_secs(1);
 
 /// A disk is slow if it takes this many times as long as a majority needs without that member. So disks that are all slow cause no
 /// elections.

@@ -7,10 +7,10 @@ use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::{TimeTrust, Vitals};
 use coffer_replica::Serving;
-use coffer_replica::set_time::{Belief, MAX_DISAGREEMENT_MS, majority_time};
+use coffer_replica::set_time::{Belief, MAX_CORRECTION_MS, MAX_DISAGREEMENT_MS, is_trusted, majority_time};
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::ClockFile;
+use super::clock_file::{ClockFile, StoredTimes};
 use super::round::Round;
 use crate::process::suspended_time;
 
@@ -20,8 +20,8 @@ const STORE_INTERVAL: Duration = Duration::from_secs(60);
 /// The state that the comparison of clocks keeps between rounds.
 pub(super) struct TimeWatch {
     file: ClockFile,
-    /// When the file's last write began, the time in that write, and the write's task.
-    last_write: Option<(Instant, i64, JoinHandle<()>)>,
+    /// When the file's last write began, the times in that write, and the write's task.
+    last_write: Option<(Instant, StoredTimes, JoinHandle<()>)>,
     /// How long the machine had been suspended before this member started.
     suspended_before: Duration,
 }
@@ -48,7 +48,12 @@ impl TimeWatch {
         time.observe(majority_ms, &Vec::from_iter(peers), suspended_ms);
 
         // Without a majority, the time that the uptime has kept still shows whose clock is wrong.
-        let error_ms = clock_error_ms(&round.vitals[&own_id], majority_ms.or_else(|| time.trusted_now_ms()));
+        // After a jump of the majority's clocks, nobody knows which clocks are right, and `time_unconfirmed` says so.
+        let belief = time.belief();
+        let has_jumped = belief.trust == TimeTrust::Jumped;
+        let own = &round.vitals[&own_id];
+        let error_ms =
+            clock_error_ms(own, majority_ms.or_else(|| time.trusted_now_ms()).filter(|_| !has_jumped));
         let text = error_ms.map(|error_ms| {
             let direction = if error_ms > 0 { "ahead of" } else { "behind" };
             format!(
@@ -60,21 +65,26 @@ impl TimeWatch {
             keys.alerts
                 .set_of_set(AlertKind::TimeUnconfirmed, doubt(time.belief().trust, has_answers_of_majority));
         }
-        if let Some(trusted_ms) = time.trusted_now_ms() {
-            self.store(trusted_ms);
+        if let Some((kept_ms, trusted_ms)) = belief.time_ms.zip(belief.last_trusted_ms)
+            && (has_jumped || is_trusted(belief.trust))
+        {
+            let is_far_ahead = |reading_ms: &i64| reading_ms.saturating_sub(kept_ms) > MAX_CORRECTION_MS;
+            let wrong_reading_ms = majority_ms.into_iter().chain([own.machine_ms]).filter(is_far_ahead).min();
+            self.store(StoredTimes { trusted_ms, wrong_reading_ms });
         }
     }
 
-    /// Starts to write the file if that is due, without waiting for the disk. A confirmed jump makes the write due at once.
-    fn store(&mut self, trusted_ms: i64) {
-        let is_due = |(began, stored_ms, write): &(Instant, i64, JoinHandle<()>)| {
-            let moved = Duration::from_millis(trusted_ms.abs_diff(*stored_ms));
-            write.is_finished() && began.elapsed().max(moved) >= STORE_INTERVAL
+    /// Starts to write the file if that is due, without waiting for the disk. A jump, its end and its confirmation each make the write due at
+    /// once.
+    fn store(&mut self, times: StoredTimes) {
+        let is_due = |(began, stored, write): &(Instant, StoredTimes, JoinHandle<()>)| {
+            let moved = Duration::from_millis(times.trusted_ms.abs_diff(stored.trusted_ms));
+            let is_news = stored.wrong_reading_ms.is_some() != times.wrong_reading_ms.is_some();
+            write.is_finished() && (is_news || began.elapsed().max(moved) >= STORE_INTERVAL)
         };
         if self.last_write.as_ref().is_none_or(is_due) {
             let file = self.file.clone();
-            self.last_write =
-                Some((Instant::now(), trusted_ms, spawn_blocking(move || file.write(trusted_ms))));
+            self.last_write = Some((Instant::now(), times, spawn_blocking(move || file.write(times))));
         }
     }
 }

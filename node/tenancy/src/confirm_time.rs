@@ -1,10 +1,19 @@
 //! Carries out `coffer member confirm-time`. This module is here because a confirmed jump must not shorten the waiting time of any erasure.
 
+use std::time::Duration;
+
 use coffer_keys::Keys;
 use coffer_keys::tenants::store;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::set_time::{MAX_CORRECTION_MS, is_trusted};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
+use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving, Uncertainty};
+use tokio::time::{sleep, timeout_at};
+
+/// How long a peer may take to say whether it trusts the time.
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The pause before the peers are asked again.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Makes the replica set trust the time that the clocks of a majority show. `operator_ms` is the time by the operator's own clock.
 /// Returns the time, and whether the time was in doubt before.
@@ -55,5 +64,25 @@ pub async fn confirm_time(
     let majority_ms = agreed_ms()?;
     time.confirm(majority_ms);
     tracing::info!(time_ms = majority_ms, "an operator has confirmed the time");
+    let until_followed = timeout_at(deadline.at(), until_majority_trusts(keys, serving));
+    until_followed.await.map_err(|_| ServiceError::OutcomeUnknown(Uncertainty::Deadline))?;
     Ok((majority_ms, true))
+}
+
+/// Waits until a majority of the voters trusts the time, so that the confirmation outlives this leader.
+async fn until_majority_trusts(keys: &Keys, serving: &Serving) {
+    let own_id = keys.member.identity().member_id.0;
+    loop {
+        let voters: Vec<u64> = serving.with_view(|view| view.membership().voter_ids().collect());
+        let mut trusting = 1;
+        for id in voters.iter().filter(|id| **id != own_id) {
+            let Ok(mut call) = PeerCall::new(&keys.member, *id, PEER_TIMEOUT) else { continue };
+            trusting +=
+                usize::from(call.report_vitals().await.is_ok_and(|vitals| is_trusted(vitals.time_trust())));
+        }
+        if trusting > voters.len() / 2 {
+            return;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }

@@ -33,6 +33,11 @@ impl DiskDelay {
         }
     }
 
+    /// How long the last sync took; `None` while a write is running.
+    pub(super) fn last_sync(&self) -> Option<Duration> {
+        self.running_since.is_none().then_some(self.last_syncs[1])
+    }
+
     /// How long the running write has taken so far, or how long both of the last two syncs took at least, whichever is longer. So a single
     /// slow sync counts only while it runs.
     pub(super) fn current(&self, now: Instant) -> Duration {

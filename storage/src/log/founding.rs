@@ -6,7 +6,7 @@ use coffer_proto::founding::Founding;
 use coffer_proto::internal::v1::{FoundingRecord, log_record::Change};
 
 use super::LogStore;
-use crate::error::StorageError;
+use crate::{error::StorageError, raft_types::Features};
 
 impl LogStore {
     /// The stored founding. A log without such a record has the default founding.
@@ -38,6 +38,10 @@ impl LogStore {
             lost_members: lost_members.into_iter().collect(),
         };
         let mut state = self.inner.writable()?;
+        if founding != Founding::default() {
+            // Release 0.3.0 can't read the record, so holding that release in force would keep no way back.
+            self.peer_memory().hold(Features::OWN);
+        }
         if state.founding != record {
             state.record(Change::Founding(record.clone()));
             state.founding = record;

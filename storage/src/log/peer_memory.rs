@@ -75,6 +75,11 @@ impl PeerMemory {
         self.0.lock().stamps.get(&member).cloned()
     }
 
+    /// The highest id among the members that have reported a position; 0 if none has.
+    pub fn highest_member(&self) -> u64 {
+        self.0.lock().stamps.keys().next_back().copied().unwrap_or(0)
+    }
+
     /// Makes this member report no more than `features`, so that no later ones come into force by themselves.
     pub fn hold(&self, features: Features) {
         self.0.lock().held = Some(features);

@@ -224,6 +224,20 @@ impl LogStore {
         self.inner.disk_delay.lock().current(std::time::Instant::now())
     }
 
+    /// Starts a small write and its sync, so that [`Self::disk_delay`] stays current while no entries arrive. Does nothing if a write is
+    /// running, or the last sync took less than `min_last_sync`. Never blocks on the disk.
+    pub fn probe_disk(&self, min_last_sync: std::time::Duration) {
+        if self.inner.disk_delay.lock().last_sync().is_none_or(|took| took < min_last_sync) {
+            return;
+        }
+        // A log that has failed stops the member anyway.
+        if let Ok(mut state) = self.inner.writable() {
+            let unchanged = Change::ShreddedEnd(state.shredded_end);
+            state.record(unchanged);
+        }
+        drop(self.enqueue(Waiter::Task(oneshot::channel().0)));
+    }
+
     /// The public keys of peers, as last written by [`Self::write_peer_keys`]. Empty if none were written.
     pub fn peer_keys(&self) -> PeerKeys {
         self.inner.files.stored().state.peers.iter().find_map(|peer| peer.keys.clone()).unwrap_or_default()

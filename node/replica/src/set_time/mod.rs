@@ -45,9 +45,10 @@ impl SetTime {
         Self(Arc::new(Shared { machine, started: Instant::now(), state: RwLock::new(state) }))
     }
 
-    /// Sets the last time that the member's earlier run has trusted. Call this before the first round of readings.
-    pub fn remember(&self, last_trusted_ms: Option<i64>) {
-        self.0.state.write().keeper = TimeKeeper::new(last_trusted_ms);
+    /// Sets the last time that the member's earlier run has trusted, and that run's last reading of a clock that was far ahead. Call this
+    /// before the first round of readings.
+    pub fn remember(&self, last_trusted_ms: Option<i64>, wrong_reading_ms: Option<i64>) {
+        self.0.state.write().keeper = TimeKeeper::new(last_trusted_ms).after_wrong_reading(wrong_reading_ms);
     }
 
     /// The machine's own wall clock, in milliseconds since 1970. Only the comparison of clocks may use this reading.

@@ -44,6 +44,8 @@ pub struct TimeKeeper {
     offset_ms: Option<i64>,
     trust: TimeTrust,
     last_trusted_ms: Option<i64>,
+    /// What a clock that the member's earlier run knew to be far ahead has last shown.
+    wrong_reading_ms: Option<i64>,
     /// The uptime from which corrections or the grace period count.
     since_uptime_ms: i64,
     /// The majority's time minus the uptime, as it was at `since_uptime_ms`.
@@ -77,9 +79,16 @@ impl TimeKeeper {
             offset_ms: None,
             trust: TimeTrust::Unknown,
             last_trusted_ms,
+            wrong_reading_ms: None,
             since_uptime_ms: 0,
             reference_offset_ms: 0,
         }
+    }
+
+    /// Adds what the earlier run has last read from a clock that it knew to be far ahead. A restart must not turn that error into a stop.
+    #[must_use]
+    pub fn after_wrong_reading(self, wrong_reading_ms: Option<i64>) -> Self {
+        Self { wrong_reading_ms, ..self }
     }
 
     /// What the member believes when its uptime is `uptime_ms`.
@@ -171,7 +180,12 @@ impl TimeKeeper {
         }
         let last_ms = self.last_trusted_ms.unwrap_or(majority_ms);
         let stop_ms = majority_ms.saturating_sub(last_ms);
+        // A time before the wrong reading shows that the clocks were set right meanwhile.
+        let may_still_be_wrong = self
+            .wrong_reading_ms
+            .is_some_and(|wrong_ms| majority_ms >= wrong_ms.saturating_sub(MAX_DISAGREEMENT_MS));
         let trust = match stop_ms {
+            _ if may_still_be_wrong => TimeTrust::Doubted,
             _ if (-MAX_CORRECTION_MS..=SHORT_STOP_MS).contains(&stop_ms) => TimeTrust::Agreed,
             0..=LONG_STOP_MS => TimeTrust::Grace,
             _ => TimeTrust::Doubted,
@@ -245,6 +259,21 @@ mod tests {
             assert_eq!(see(&mut keeper, DAY, DAY + jump, &[]), (DAY, Jumped));
             assert_eq!(keeper.belief(DAY).last_trusted_ms, Some(NOW), "a restart must not end the doubt");
             assert_eq!(see(&mut keeper, DAY + 1, DAY + 1, &[]), (DAY + 1, Agreed));
+        }
+    }
+
+    #[test]
+    fn a_restart_does_not_turn_a_known_jump_into_a_stop() {
+        for jump in [HOUR_MS / 2, 20 * DAY] {
+            let mut keeper = TimeKeeper::new(Some(NOW)).after_wrong_reading(Some(NOW + jump));
+            assert_eq!(see(&mut keeper, 0, jump + 5000, &[]).1, Doubted);
+            assert_eq!(
+                see(&mut keeper, HOUR_MS / 2, jump + HOUR_MS / 2, &[]).1,
+                Doubted,
+                "no grace period ends this"
+            );
+            let mut keeper = TimeKeeper::new(Some(NOW)).after_wrong_reading(Some(NOW + jump));
+            assert_eq!(see(&mut keeper, 0, 5000, &[]).1, Agreed, "the clocks were set right during the stop");
         }
     }
 

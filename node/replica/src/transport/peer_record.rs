@@ -23,6 +23,8 @@ pub struct PeerAnswer {
     pub feature: u32,
     /// The highest feature version that the peer's program supports.
     pub program_feature: u32,
+    /// Whether the peer's replica set was recovered from a survivor.
+    pub was_recovered: bool,
     /// The peer's founding, if that differs from the caller's.
     pub other_founding: Option<Founding>,
 }
@@ -73,5 +75,12 @@ pub async fn ask_peer_record(
         matches!(record, Answer::Remembered(_) | Answer::NeverSeen(pb::NeverSeen { has_cluster: true }));
     let theirs = named.or((has_cluster && program_feature == 0).then(Founding::default));
     let other_founding = theirs.filter(|theirs| member.founding().is_some_and(|own| own != *theirs));
-    Ok(PeerAnswer { record, feature, program_feature: program_feature.max(feature), other_founding })
+    let was_recovered = named.is_some_and(|founding| founding.recoveries > 0);
+    Ok(PeerAnswer {
+        record,
+        was_recovered,
+        feature,
+        program_feature: program_feature.max(feature),
+        other_founding,
+    })
 }

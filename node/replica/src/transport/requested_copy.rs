@@ -35,7 +35,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_mins(1);
 /// where it was saved.
 ///
 /// # Errors
-/// `Silent` if another attempt may succeed. `Refused` if the peer's own databases are damaged, or its release lacks the call.
+/// `Silent` if another attempt may succeed. `Refused` if the peer's release lacks the call.
 pub async fn request_copy(
     member: &Member,
     peer: u64,
@@ -60,7 +60,7 @@ pub async fn request_copy(
 /// Sends the copy that member `to` has requested, and returns when that member has installed it.
 ///
 /// # Errors
-/// `FAILED_PRECONDITION` if this member's databases are damaged too. `UNAVAILABLE` for a failure that may pass.
+/// `UNAVAILABLE` if the copy is incomplete, as when one of this member's databases is damaged too. Another peer can then continue it.
 pub(super) async fn send(
     member: &Arc<Member>,
     serving: &Serving,
@@ -68,9 +68,6 @@ pub(super) async fn send(
     min_index: u64,
 ) -> Result<(), Status> {
     let engine = &serving.engine;
-    if !engine.databases().damage_record().damaged().is_empty() {
-        return Err(Status::failed_precondition("its own databases are damaged too"));
-    }
     let behind = || Status::unavailable("it has not applied all that the caller has");
     wait_applied(engine, min_index, &Deadline::after(APPLY_TIMEOUT)).await.map_err(|_| behind())?;
     let (Some(vote), Some(offered)) = (serving.log.vote(), engine.databases().applied()) else {

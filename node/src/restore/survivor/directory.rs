@@ -1,5 +1,6 @@
 //! A member's data directory, opened with the customer key while no member runs in it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,9 @@ const UNSEAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How far back the log is searched for an entry with a time. Blank entries and memberships have none.
 const DATED_WITHIN: u64 = 100;
+
+/// How much of the log is in memory while it is searched.
+const READ_BYTES: u64 = 8 << 20;
 
 /// An open data directory. The directory stays locked until this is dropped.
 pub(super) struct Directory {
@@ -83,6 +87,25 @@ impl Directory {
 
     pub(super) fn member_id(&self) -> u64 {
         self.keys.member.identity().member_id.0
+    }
+
+    /// Every membership in the log, as the addresses of its members by id, by the index of its entry. Blocks.
+    pub(super) fn memberships(&self) -> Result<BTreeMap<u64, BTreeMap<u64, String>>, RestoreError> {
+        let mut memberships = BTreeMap::new();
+        let mut next = self.log.purged().map_or(0, |id| id.index + 1);
+        let end = self.log.last_log_id().map_or(0, |id| id.index + 1);
+        while next < end {
+            for entry in self.log.read_entries(next, end, READ_BYTES)? {
+                if let Payload::Membership(membership) = entry.payload {
+                    memberships.insert(
+                        next,
+                        membership.nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
+                    );
+                }
+                next += 1;
+            }
+        }
+        Ok(memberships)
     }
 
     /// Reads the end of the log. Blocks.

@@ -87,7 +87,7 @@ pub(super) fn recover(args: &RecoverArgs) -> Result<(), RestoreError> {
         out,
         "any write that the lost members {lost:?} have acknowledged after that is lost, and they can never rejoin"
     )?;
-    let next_id = lost.iter().copied().fold(survivor.member_id(), u64::max) + 1;
+    let next_id = survivor.log.peer_memory().highest_member().max(survivor.member_id()) + 1;
     Ok(writeln!(
         out,
         "start this member, and add new members with empty directories and ids from {next_id} on"
@@ -162,7 +162,7 @@ fn read_backups(
     obstacles: &mut Vec<String>,
     out: &mut impl Write,
 ) -> Result<Option<ShippedLog>, RestoreError> {
-    let shipped = with_databases(survivor, |engine| Ok(ShippedLog::read(backups, engine)))?.unwrap_or_else(|error| {
+    let shipped = with_databases(survivor, |engine| Ok(ShippedLog::read(backups, engine, &survivor.log)))?.unwrap_or_else(|error| {
         obstacles.push(format!("the backups may be further, but can't be read ({error}): repair that, or add --without-backups"));
         None
     });
@@ -185,9 +185,20 @@ fn make_only_member(config: &Config, survivor: &Directory) -> Result<Vec<u64>, R
     let last = survivor.position()?.last;
     let mut lost = log.lost_members();
     lost.extend(survivor.keys.member.peers());
-    // A record of each lost member keeps its id from being given to a new one.
-    lost.keys()
-        .for_each(|id| log.peer_memory().note(*id, &PeerStamp { incarnation: 1, ..PeerStamp::default() }));
+    let mut former: BTreeSet<u64> = log.peer_keys().seen.iter().map(|seen| seen.member_id).collect();
+    // The log can have memberships that were never applied here, such as those from the backups.
+    for (index, nodes) in survivor.memberships()? {
+        former.extend(nodes.keys());
+        if log.known_membership().and_then(|known| *known.log_id()).is_none_or(|known| known.index < index) {
+            lost.extend(nodes);
+        }
+    }
+    lost.remove(&own_id);
+    former.remove(&own_id);
+    // A record of each former member keeps its id from being given to a new one.
+    for id in former.iter().chain(lost.keys()) {
+        log.peer_memory().note(*id, &PeerStamp { incarnation: 1, ..PeerStamp::default() });
+    }
     log.save_founding(recovered_founding(log.founding()), lost.clone())?;
 
     let nodes = BTreeMap::from([(own_id, Node::new(config.advertised_address()))]);

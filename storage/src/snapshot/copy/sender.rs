@@ -265,6 +265,9 @@ impl CopySender {
     pub fn finish(mut self, link: &mut impl CopyLink, vote: &Vote) -> Result<CopyAnswer, StorageError> {
         let engine = self.engine.clone();
         let databases = engine.databases();
+        if databases.damage_record().damaged().contains_key(&ADMIN) {
+            return Err(StorageError::Busy("this member's admin database is damaged"));
+        }
         let (applied, live, (admin, begin)) = {
             let _between_entries = databases.apply_turn();
             (databases.applied_state(), Position::of_all(databases), SourceSnapshot::of_admin(databases)?)
@@ -306,6 +309,11 @@ impl CopySender {
     fn send_database(&mut self, link: &mut impl CopyLink, id: DatabaseId) -> Result<bool, StorageError> {
         let engine = self.engine.clone();
         let databases = engine.databases();
+        // Another sender can add this database to what the receiver has saved.
+        if databases.damage_record().damaged().contains_key(&id) {
+            self.discard(link, [id].into())?;
+            return Ok(false);
+        }
         let keys = || databases.keyring().versions(KeyOwner::Database(id));
         let keys_before = keys();
         let (name, is_resumed) = match &self.current {

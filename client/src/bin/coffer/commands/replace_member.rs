@@ -90,10 +90,22 @@ fn plan(members: &[Member], args: &ReplaceMember, old_answers: bool) -> Result<V
         ));
     }
     let has_address = |member: &Member| member.address.eq_ignore_ascii_case(address.trim());
+    let has_old = members.iter().any(|member| member.id == *old);
+    let voters = members.iter().filter(|member| member.voter).count();
     let mut steps = match members.iter().find(|member| member.id == *new_id) {
         Some(new) if !has_address(new) => {
             let why = format!("member {new_id} already exists at {}: choose another id", new.address);
             return Err(Failure::Refused(why));
+        }
+        // An interrupted replacement has given the new member the greatest id, and an odd number of voters one more.
+        Some(new)
+            if new.voter
+                && has_old
+                && (members.iter().any(|member| member.id > new.id) || voters % 2 == 1) =>
+        {
+            return Err(Failure::Refused(format!(
+                "member {new_id} already votes: choose a new id, or use `coffer member remove {old}` to only remove that member"
+            )));
         }
         Some(new) if new.voter => Vec::new(),
         Some(_) => vec![Step::Promote],
@@ -307,6 +319,8 @@ mod tests {
             (replace(2, 2, "host:2"), "another id"),
             (replace(2, 5, "host:6"), "already exists"),
             (replace(2, 4, "host:4"), "greater than 5"),
+            (replace(2, 5, "host:5"), "already votes"),
+            (replace(5, 2, "host:2"), "already votes"),
             (replace(2, 6, "host:1"), "member 1 already has this address"),
         ] {
             let refusal = plan(&voters(&[1, 2, 5]), &args, false).unwrap_err().to_string();

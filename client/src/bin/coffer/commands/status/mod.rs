@@ -64,10 +64,15 @@ pub async fn run(cx: &mut Context) -> Result<(), Failure> {
     Err(Failure::Unreachable(format!("no member is serving\n  {}", no_service::why(&reports))))
 }
 
-/// Whether members of a replica set serve, but none of them names a leader. A member that waits to be added belongs to no replica set yet.
+/// Whether members of a replica set serve, but none of them names a leader. A member that waits to be added belongs to no replica set yet,
+/// unlike a configured member that waits for the founding. Only a caller with a role gets the reason that tells the two apart.
 fn lacks_leader(reports: &[MemberReport]) -> bool {
     let serving = || answers(reports).filter(|status| status.state() == MemberState::Serving);
-    serving().any(|status| !status.members.is_empty()) && serving().all(|status| status.leader_id == 0)
+    let belongs = |status: &StatusResponse| {
+        !status.members.is_empty()
+            || (status.encryption.is_some() && !status.state_reason.contains("waiting to be added"))
+    };
+    serving().any(belongs) && serving().all(|status| status.leader_id == 0)
 }
 
 /// The statuses of the members that answered.

@@ -1,0 +1,53 @@
+//! The members that a recovery from a survivor has left behind. The survivor's log names them, and a system record passes them on, so that
+//! the search for them outlives the survivor.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use coffer_proto::internal::v1::FoundingRecord;
+use coffer_replica::Serving;
+use coffer_replica::system_records::{Expect, put};
+use coffer_storage::SystemKind;
+use prost::Message;
+
+/// The id of the record. Its kind is that of backups, because a restored replica set must not inherit the record.
+const RECORD: &str = "lostMembers";
+
+/// The timeout for writing the record, and the pause after a failure.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The last addresses of the lost members, by id. Blocks.
+pub(crate) fn read(serving: &Serving) -> BTreeMap<u64, String> {
+    let (mut lost, _) = stored(serving);
+    lost.extend(serving.log.lost_members());
+    lost
+}
+
+/// Adds the lost members that this member's log names to the record. For the leader; never returns.
+pub(crate) async fn publish(serving: &Serving) -> Infallible {
+    while !serving.log.lost_members().is_empty() {
+        let (known, expected) = stored(serving);
+        let lost = read(serving);
+        if lost == known {
+            break;
+        }
+        let record = FoundingRecord { lost_members: lost.into_iter().collect(), ..FoundingRecord::default() };
+        if put(&serving.raft, SystemKind::Backup.number(), RECORD, expected, record.encode_to_vec(), TIMEOUT)
+            .await
+            .is_err()
+        {
+            tokio::time::sleep(TIMEOUT).await;
+        }
+    }
+    std::future::pending().await
+}
+
+/// The content of the record, and the condition for replacing it. An unreadable record counts as empty.
+fn stored(serving: &Serving) -> (BTreeMap<u64, String>, Expect) {
+    let Ok(Some(record)) = serving.engine.system().record(SystemKind::Backup, RECORD) else {
+        return (BTreeMap::new(), Expect::Absent);
+    };
+    let lost = FoundingRecord::decode(&record.value[..]).unwrap_or_default().lost_members;
+    (lost.into_iter().collect(), Expect::Revision(record.revision))
+}
