@@ -167,7 +167,7 @@ async fn a_second_recovery_leaves_out_the_backups_that_the_first_has_left_behind
 
     cluster.member(1).cofferd(&["recover", "--make-new-set", "--without-backups"]).await?.succeeded()?;
     let done = cluster.member(1).cofferd(&["recover", "--make-new-set"]).await?.succeeded()?.stdout;
-    ensure!(done.contains("took 0 entries"), "{done}");
+    ensure!(done.contains("took 0 entries") && done.contains("another history"), "{done}");
     cluster.member_mut(1).start()?;
     ensure!(coffer(&cluster, &["count", "shop.c"]).await?.trim() == "1");
     cluster.finish_expecting(&["backup_diverged"])

@@ -15,6 +15,7 @@ use crate::record;
 pub struct ShippedLog {
     catalog: Catalog,
     cmks: Cmks,
+    other_history_until_ms: Option<i64>,
 }
 
 impl ShippedLog {
@@ -35,12 +36,25 @@ impl ShippedLog {
         let mut catalog = read(current.id)?;
         former.iter().filter_map(|store| read(store.id).ok()).for_each(|other| catalog.merge(Ok(other), 0));
         let cmks = backups.cmks(&record);
+        let mut other_history_until_ms = None;
+        let newest = catalog.chains.last().map(|chain| chain.head.id);
         for chain in std::mem::take(&mut catalog.chains) {
-            if !is_abandoned(&chain, &cmks, log)? {
+            let is_newest = Some(chain.head.id) == newest;
+            let is_of_other_history =
+                is_abandoned(&chain, &cmks, log)? || (is_newest && contradicts(&chain, &cmks, log));
+            if !is_of_other_history {
                 catalog.chains.push(chain);
+            } else if is_newest {
+                other_history_until_ms = chain.segments.iter().map(|segment| segment.until_ms).max();
             }
         }
-        Ok(Some(Self { catalog, cmks }))
+        Ok(Some(Self { catalog, cmks, other_history_until_ms }))
+    }
+
+    /// If the newest chain has a history that the survivor has left, the time up to which that history goes. That happens when members have
+    /// served from older copies of their directories, or were recovered without the backups.
+    pub fn other_history_until_ms(&self) -> Option<i64> {
+        self.other_history_until_ms
     }
 
     /// The index of the last entry that the stores have, in their log or in a backup, and the time up to which they have all writes.
@@ -113,6 +127,17 @@ fn is_abandoned(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> Result<bool
         }
     };
     Ok(last_term.is_some_and(|term| term < *committed.leader_id))
+}
+
+/// Whether the last entry of `chain` differs from the one that `log` has committed at that index. False if either can't be read.
+fn contradicts(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> bool {
+    let differs = || {
+        let last = chain.segments.iter().filter(|name| name.first < name.end).max_by_key(|name| name.end)?;
+        let own = log.id_at(last.end - 1).ok()?.filter(|id| id.index < first_uncommitted(log))?;
+        let segment = chain.open(cmks).ok()?.segment(*last).ok()?;
+        Some(segment.described(own.index)?.term != *own.leader_id)
+    };
+    differs().unwrap_or(false)
 }
 
 fn first_uncommitted(log: &LogStore) -> u64 {

@@ -169,6 +169,13 @@ fn read_backups(
     if let Some((index, time_ms)) = shipped.as_ref().and_then(ShippedLog::end) {
         writeln!(out, "the backups: log index {index}, all writes until {}", time_text(time_ms))?;
     }
+    if let Some(time_ms) = shipped.as_ref().and_then(ShippedLog::other_history_until_ms) {
+        let time = time_text(time_ms);
+        writeln!(
+            out,
+            "the backups have another history, until {time}, with writes that this member lacks: only `cofferd restore` has those"
+        )?;
+    }
     if shipped.as_ref().is_some_and(|shipped| !shipped.continues(&survivor.log)) {
         let text = "the backups are further, and their log doesn't reach back to this member's: use `cofferd restore`, or add --without-backups";
         obstacles.push(text.to_owned());
