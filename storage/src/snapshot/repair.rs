@@ -41,7 +41,7 @@ pub fn send_image(
     let _kept_log = engine.sending().begin(through);
     let mut images = Images::begin(databases, std::slice::from_ref(&slot), through)?;
     let last = {
-        let _between_entries = databases.apply_turn();
+        let _between_entries = databases.published_turn()?;
         databases.published_index()
     };
     images.complete(databases, std::iter::once(slot), last)?;
@@ -150,7 +150,7 @@ impl ImageRepair {
         // Most of the log is read while entries are still applied.
         image.catch_up(databases, &self.dir)?;
         {
-            let _between_entries = databases.apply_turn();
+            let _between_entries = databases.published_turn()?;
             let _structure = databases.structure();
             if !databases.map().holds(&self.slot) {
                 return Err(StorageError::DatabaseNotFound(id));

@@ -97,7 +97,7 @@ impl PinnedDatabases {
         let _kept_log = self.sending.keep_log(through);
         let mut images = Images::begin(databases, &databases.slots(), through)?;
         let view = {
-            let _between_entries = databases.apply_turn();
+            let _between_entries = databases.published_turn()?;
             Self::new(&engine)?
         };
         let last = view.meta.last_log_id.ok_or(StorageError::Closed)?;

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     engine::Committed,
+    error::StorageError,
     raft_types::{Entry, FEATURE, Proposal, wire},
 };
 
@@ -94,4 +95,25 @@ fn together_or_alone_makes_no_difference() {
             assert!(stored(&alone, db, b"") == stored(&together, db, b""));
         }
     });
+}
+
+#[test]
+fn after_apply_has_failed_nothing_is_published_or_copied() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = TestNode::open(dir.path(), 1);
+    let [one, two] = prepare(&mut node);
+    // The third entry needs a later release.
+    let entries = [(one, FEATURE), (two, FEATURE), (one, FEATURE + 1)].map(|(db, feature)| {
+        let action = Some(insert(db, "plain", &[doc! {"_id": 1}]));
+        let command = Command { format: wire::FORMAT, feature, action, ..Command::default() };
+        node.append(EntryPayload::Normal(Proposal::new(&command)))
+    });
+    let databases = node.engine.databases();
+    assert!(databases.published_turn().is_ok());
+
+    let group = entries.iter().map(|entry| (Committed::new(entry), ()));
+    node.engine.applier().apply_all(group, |(), _| ()).unwrap_err();
+
+    assert!(databases.applied() < Some(entries[2].log_id));
+    assert!(matches!(databases.published_turn(), Err(StorageError::Busy(_))));
 }

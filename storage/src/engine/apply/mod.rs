@@ -36,7 +36,7 @@ pub use self::{
     section::to_section,
 };
 use super::{
-    databases::Databases,
+    databases::{ApplyProgress, Databases},
     evaluate::{Evaluator, Leading, evaluate, refused},
     state::{Changes, State},
     streams::Streams,
@@ -91,7 +91,8 @@ impl Applier {
         while let Some((entry, caller)) = entries.next() {
             // Hold the apply lock from the first entry of a group until the group is published. Other work, such as
             // installing a snapshot or unlocking a database, then never sees a half-applied group.
-            turn.get_or_insert_with(|| self.databases.apply_turn());
+            let progress = turn.get_or_insert_with(|| self.databases.apply_turn());
+            **progress = ApplyProgress::Unpublished;
             assert!(
                 entries.peek().is_none_or(|(next, _)| next.log_id.index > entry.log_id.index),
                 "entries are applied in the order of their indexes"
@@ -117,6 +118,7 @@ impl Applier {
             // A group also ends at an entry after which somebody wants a read snapshot of exactly that index.
             if !joins_next || self.databases.is_awaited(log_id.index) {
                 batch.publish(log_id, membership)?;
+                **progress = ApplyProgress::Published;
                 turn = None;
                 waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));
             }

@@ -68,6 +68,14 @@ use crate::{
 /// The directory in which the receiver of a copy records its progress, within the generation that is being received.
 pub const COPY_DIR: &str = "copy";
 
+/// Whether readers can see all writes that apply has made.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ApplyProgress {
+    Published,
+    /// A group of entries has begun, and is not published. This state outlasts the apply lock only if apply has failed.
+    Unpublished,
+}
+
 /// The databases of this member, and the log positions up to which they are applied and flushed.
 ///
 /// Locks are taken in this order: `apply_turn`, `structure`, `generation_turn`, `map`.
@@ -94,7 +102,7 @@ pub struct Databases {
     /// a slot of the old generation could be opened with the directory and the keys of the new one.
     generation_turn: RwLock<()>,
     /// Held while entries are applied and not yet published. Other holders therefore run between two entries.
-    apply_turn: Mutex<()>,
+    apply_turn: Mutex<ApplyProgress>,
     /// The key state of each tenant, created on first use.
     key_states: Mutex<HashMap<TenantId, Arc<TenantKeyState>>>,
     /// Whether any tenant's key state was created since the start.
@@ -128,7 +136,7 @@ impl Databases {
             closed: AtomicBool::new(false),
             structure: Mutex::new(()),
             generation_turn: RwLock::new(()),
-            apply_turn: Mutex::new(()),
+            apply_turn: Mutex::new(ApplyProgress::Published),
             key_states: Mutex::default(),
             has_tenants: AtomicBool::new(false),
             signals: Arc::default(),
@@ -282,10 +290,24 @@ impl Databases {
         self.structure.lock()
     }
 
-    /// Waits until all applied entries are published, and holds back the next entry while the guard lives. Take this
-    /// lock before `structure`.
-    pub(crate) fn apply_turn(&self) -> MutexGuard<'_, ()> {
+    /// Waits until no entry is being applied, and holds back the next entry while the guard lives. Take this lock
+    /// before `structure`. Code that publishes or copies the state of databases uses [`Self::published_turn`] instead.
+    pub(crate) fn apply_turn(&self) -> MutexGuard<'_, ApplyProgress> {
         self.apply_turn.lock()
+    }
+
+    /// Like [`Self::apply_turn`], and guarantees that no database or backlog has writes beyond the published entry.
+    ///
+    /// # Errors
+    /// `Busy` if apply has failed in the middle of a group of entries. The member is then about to stop.
+    pub(crate) fn published_turn(&self) -> Result<MutexGuard<'_, ApplyProgress>, StorageError> {
+        let turn = self.apply_turn();
+        match *turn {
+            ApplyProgress::Published => Ok(turn),
+            ApplyProgress::Unpublished => {
+                Err(StorageError::Busy("this member failed to apply an entry, and is stopping"))
+            }
+        }
     }
 
     /// Whether rewrites are aborted because the member stops.

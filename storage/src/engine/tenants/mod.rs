@@ -331,7 +331,7 @@ impl Tenants {
             let view = lock.backlog().clone();
             instance.iter().try_for_each(|instance| self.applier.apply_backlog(instance, &view, proceed))?;
 
-            let _between_entries = self.databases.apply_turn();
+            let _between_entries = self.databases.published_turn()?;
             proceed()?;
             let rest = lock.backlog().clone();
             let is_long = rest.bytes().saturating_sub(view.bytes()) > LAST_BYTES

@@ -269,7 +269,7 @@ impl CopySender {
             return Err(StorageError::Busy("this member's admin database is damaged"));
         }
         let (applied, live, (admin, begin)) = {
-            let _between_entries = databases.apply_turn();
+            let _between_entries = databases.published_turn()?;
             (databases.applied_state(), Position::of_all(databases), SourceSnapshot::of_admin(databases)?)
         };
         let last = applied.log_id.ok_or(StorageError::Closed)?;
@@ -389,7 +389,7 @@ impl CopySender {
         loop {
             if self.through < last && !self.send_entries(link, last, &live)? {
                 let (index, live) = {
-                    let _between_entries = databases.apply_turn();
+                    let _between_entries = databases.published_turn()?;
                     (databases.published_index(), Position::of_all(databases))
                 };
                 tracing::info!(

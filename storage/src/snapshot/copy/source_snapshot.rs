@@ -80,7 +80,7 @@ impl SourceSnapshot {
             database.note = Some(note(slot.id(), pinned, &source_snapshot.dir)?);
         }
         database.files_end = {
-            let _between_entries = databases.apply_turn();
+            let _between_entries = databases.published_turn()?;
             slot.writes_end()
         };
         let source_id = databases.keyring().member_id().0;
