@@ -135,7 +135,10 @@ async fn a_damaged_member_stays_while_the_majority_needs_it() {
     set.kill(3);
     flip(&table(&set, 1, shop));
     until("the leader's alert", || async { set.member(1).has_alert("database_damaged") }).await;
-    assert!(set.member(1).member.condition().reason.contains("waits until a healthy majority"));
+    until("the reason why the repair waits", || async {
+        set.member(1).member.condition().reason.contains("waits until a healthy majority")
+    })
+    .await;
     until("a healthy leader", || async { set.member(2).serving().is_leader() }).await;
     insert(&set.client(), "shop", vec![doc! { "text": "with a damaged follower" }]).await;
 

@@ -102,7 +102,8 @@ async fn a_broken_snapshot_is_refused_and_leaves_the_member_as_it_was() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let member = &set.members[0];
     let mut client = raft_client(&member.address);
-    let before = member.serving().engine.databases().applied();
+    let generation = member.serving().keyring.generation();
+    let applied = member.serving().engine.databases().applied();
     let trailer = pb::SnapshotMessage {
         body: Some(pb::snapshot_message::Body::Trailer(pb::SnapshotTrailer::default())),
     };
@@ -113,7 +114,9 @@ async fn a_broken_snapshot_is_refused_and_leaves_the_member_as_it_was() {
         let refused = client.snapshot(request).await.unwrap_err();
         assert!(matches!(refused.code(), Code::InvalidArgument | Code::Aborted), "{refused:?}");
     }
-    assert_eq!(member.serving().engine.databases().applied(), before);
+    // Installing a snapshot starts a new generation. The applied id may grow, because a leader writes its own records.
+    assert_eq!(member.serving().keyring.generation(), generation);
+    assert!(member.serving().engine.databases().applied() >= applied);
     set.stop().await;
 }
 
