@@ -3,6 +3,8 @@
 mod backup_contents;
 mod conversion;
 mod erasure;
+mod gate;
+mod names;
 mod restore;
 
 use std::fmt::Debug;

@@ -1,0 +1,1 @@
+//! The gate that every use of a tenant's database passes.

@@ -1,0 +1,1 @@
+//! Which tenant a database name belongs to.
