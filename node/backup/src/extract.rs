@@ -1,4 +1,4 @@
-//! Restores one database into a scratch directory. If what is wanted no longer exists, finds its last state.
+//! Restores one database into a scratch directory. If the wanted database or collection no longer exists, finds its last state.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
@@ -9,53 +9,54 @@ use coffer_archive::{
 };
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{Effects, EntryKind};
-use coffer_storage::{Engine, StorageError, TEMPORARY_PREFIX};
+use coffer_proto::internal::v1::{Effects, EntryKind, TenantRecord};
+use coffer_storage::{Engine, StorageError, TEMPORARY_PREFIX, TenantRecords};
 
 use crate::changes::catalog_change;
 use crate::error::{BackupError, Result};
-use crate::replay::replay;
-use crate::scratch::Scratch;
+use crate::scratch::{Loaded, Scratch, ScratchHost};
 
-/// Most drops between two backups that are tried. The last one is the right one, unless it found nothing to drop.
+/// How many of the drops between two backups are tried, the last first. The last drop is the right one, unless it found nothing to drop.
 const MAX_DROPS: usize = 16;
+
+/// Why the restore of a database is refused or cancelled after `coffer tenant erase`.
+pub(crate) const ERASURE_ORDERED: &str = "the database is of a tenant whose erasure was ordered";
 
 /// What to take out of the backups.
 pub struct Extract<'a> {
-    /// The backups.
+    /// The backups to search.
     pub catalog: &'a Catalog,
-    /// Their keys.
+    /// The customer keys that may decrypt the backups.
     pub cmks: &'a Cmks,
     /// Where scratch directories are created.
     pub parent: &'a Path,
     /// The database's name.
     pub database: &'a str,
-    /// Empty: all its collections.
+    /// The name of the wanted collection; empty for all collections of the database.
     pub collection: &'a str,
-    /// The member whose keys decrypt the databases of tenants, if this is one.
-    pub live: Option<&'a Arc<Engine>>,
-    /// Asked often: whether the work has lost its purpose.
-    pub is_cancelled: &'a dyn Fn() -> bool,
+    /// The member that does this work, whose keys decrypt the databases of tenants; `None` in a tool without a member.
+    pub host: Option<&'a ScratchHost>,
 }
 
-/// A restored database that has what was wanted.
+/// A restored database that has the wanted collections.
 pub struct Extracted {
-    /// Where it is.
+    /// The scratch directory that has the database.
     pub scratch: Scratch,
-    /// Its id there.
+    /// The database's id in that directory.
     pub database: DatabaseId,
-    /// The tenant whose database it was then, or has become since.
+    /// The tenant that owned the database then, or has converted it since.
     pub tenant: Option<TenantId>,
     /// The wanted collections; at least one.
     pub collections: Vec<String>,
     /// The log index of this state.
     pub index: u64,
-    /// For the user, if this is not the state that was asked for.
+    /// An explanation for the user, if this state is earlier than the one that was asked for.
     pub note: Option<String>,
 }
 
-/// Why a state doesn't have what is wanted.
+/// The state at the log index `index` lacks the wanted database or collection.
 struct Absent {
+    /// "database" or "collection".
     what: &'static str,
     index: u64,
 }
@@ -64,7 +65,7 @@ impl Extract<'_> {
     /// Restores `target`. For [`Target::Latest`], that is the last state in which the database or collection exists. Blocks.
     ///
     /// # Errors
-    /// As [`replay`], or the backups don't have it.
+    /// As [`replay`](crate::replay()), or the backups don't have the database or collection.
     pub fn at(&self, target: Target) -> Result<Extracted> {
         let plan = self.catalog.plan(target)?;
         let Absent { what, index } = match self.restore(&plan)? {
@@ -89,13 +90,10 @@ impl Extract<'_> {
 
     fn restore(&self, plan: &RestorePlan<'_>) -> Result<Result<Extracted, Absent>> {
         let chain = plan.chain.open(self.cmks)?;
-        let scratch = Scratch::new(self.parent)?;
+        let scratch = Scratch::on_host(self.parent, self.host)?;
         let chain =
-            self.live.map_or_else(|| chain.clone(), |live| chain.with_tenant_keys(secret_opener(live)));
-        let reserve = self.live.map_or(0, |live| live.databases().space().reserve());
-        let proceed = |_| self.proceed().and_then(|()| scratch.check_room(reserve));
-        let wanted = |engine: &Engine, id, _| engine.databases().id(self.database) == Some(id);
-        let state = replay(plan, &chain, &scratch.restoration, wanted, proceed)?;
+            self.live().map_or_else(|| chain.clone(), |live| chain.with_tenant_keys(secret_opener(live)));
+        let Loaded { state, erased } = scratch.load(plan, &chain, |_, name, _| name == self.database)?;
         let engine = scratch.restoration.engine();
         let index = state.index;
         let Some(database) = engine.databases().id(self.database) else {
@@ -104,6 +102,9 @@ impl Extract<'_> {
                 index,
             }));
         };
+        if erased.contains(&database) {
+            return Err(ArchiveError::Refused(ERASURE_ORDERED.to_owned()).into());
+        }
         let tenant = self.tenant_of(&chain, engine, database)?;
         if state.needing_tenant_key.contains(&database) {
             let why = "the database has become a tenant's, so its backups need that tenant's key, which only a member can use: \
@@ -113,7 +114,7 @@ impl Extract<'_> {
             let why = "the database was shredded, or dropped while this backup was taken";
             return Err(ArchiveError::Refused(why.to_owned()).into());
         }
-        match self.live {
+        match self.live() {
             Some(live) => match scratch.restoration.unlock(database, live) {
                 Err(error @ StorageError::DamagedImage(_)) => {
                     let earlier = self.earlier_plan(plan, scratch.restoration.last_write(database)?);
@@ -138,24 +139,17 @@ impl Extract<'_> {
         Ok(Ok(Extracted { scratch, database, tenant, collections, index, note: None }))
     }
 
-    /// Whose a restored database is. Refuses that of a tenant that is no longer there.
+    /// The tenant of a restored database. Refuses the database if that tenant was removed, or its erasure was ordered.
     fn tenant_of(&self, chain: &Chain, restored: &Engine, database: DatabaseId) -> Result<Option<TenantId>> {
         let noted =
             restored.databases().tenant_of(database).or(chain.converter_of(database.0)?.map(TenantId));
-        let Some(live) = self.live else { return Ok(noted) };
+        let Some(live) = self.live() else { return Ok(noted) };
         let records = live.system().tenants()?;
-        // Its backups may not be under the tenant's key yet.
+        // The backups of a converted database may not be under the tenant's key yet.
         let tenant = noted.or_else(|| records.converter_of(database).map(|tenant| TenantId(tenant.id)));
         let why = match tenant.map(|id| records.with_id(id.0).map(|(tenant, _)| tenant)) {
-            Some(Some(tenant)) if tenant.erasure.is_some() => {
-                format!("the database is of the tenant {}, whose erasure was ordered", tenant.name)
-            }
-            Some(Some(tenant)) if tenant.is_removed => {
-                format!(
-                    "the database is of the removed tenant {0}: bring it back with `coffer tenant restore {0}`",
-                    tenant.name
-                )
-            }
+            Some(Some(tenant)) if tenant.erasure.is_some() => ERASURE_ORDERED.to_owned(),
+            Some(Some(tenant)) if tenant.is_removed => removed_tenant_advice(tenant),
             Some(None) => {
                 "the database is of a tenant that was removed, and whose key this replica set no longer has"
                     .to_owned()
@@ -173,7 +167,8 @@ impl Extract<'_> {
         })
     }
 
-    /// Goes back from `absent_at`, one backup with its log at a time.
+    /// Finds the last state before the log index `absent_at` that has the wanted collections. Searches one backup with its log at a time,
+    /// the newest first.
     fn last_state(&self, mut absent_at: u64) -> Result<Option<Extracted>> {
         let mut lacked_at = None;
         for (listed, backup) in self.catalog.backups().rev() {
@@ -188,7 +183,7 @@ impl Extract<'_> {
                 .find(|one| one.name == self.database);
             let mut ids: BTreeSet<u64> = stored.iter().map(|database| database.id).collect();
             let drops = self.drops(&chain, &plan, &mut ids)?;
-            // Without the log up to the next backup, it can have existed to the end of what there is.
+            // If the log has a gap before the next backup, the collections may have existed up to the start of that gap.
             let state = stored.map(|database| (database.id, database.writes_end));
             let is_known_to_lack = plan.segments.is_empty() && lacked_at == Some(state);
             if plan.to_index < absent_at && !ids.is_empty() && !is_known_to_lack {
@@ -202,7 +197,7 @@ impl Extract<'_> {
                 lacked_at = plan.segments.is_empty().then_some(state);
             }
             for (index, time_ms) in drops {
-                // Another backup than this one, if the drop came while this one was taken.
+                // If the drop came while `backup` was taken, the state before the drop needs an earlier backup.
                 let Ok(before) = self.catalog.plan(Target::Index(index - 1)) else { continue };
                 if let Ok(extracted) = self.restore(&before)? {
                     let note = format!(
@@ -219,8 +214,8 @@ impl Extract<'_> {
         })
     }
 
-    /// The entries of `plan` that may have removed what is wanted, with their times, the last one first. Adds the
-    /// databases that get the wanted name to `ids`.
+    /// The indexes and times of the entries in `plan` that may have removed a wanted collection, the last entry first. Adds the ids of new
+    /// databases with the wanted name to `ids`.
     fn drops(
         &self,
         chain: &Chain,
@@ -236,7 +231,7 @@ impl Extract<'_> {
             for index in next..end {
                 let is_drop = match catalog_change(&mut segment, index)? {
                     Some(Action::CreateDatabase(new)) if new.name == self.database => {
-                        // Its id is the index of its entry.
+                        // A database's id is the index of the entry that creates the database.
                         ids.insert(index);
                         false
                     }
@@ -248,7 +243,7 @@ impl Extract<'_> {
                         ids.contains(&rename.database_id) && rename.name == self.collection
                     }
                     Some(Action::Effects(effects)) => self.may_remove_wanted(&effects, ids)?,
-                    // The database was shredded, which restoring it will report.
+                    // The entry is unreadable because its database was shredded. Restoring the state before the entry reports that.
                     None => segment.described(index).is_some_and(|entry| {
                         entry.kind() == EntryKind::DropCollection && ids.contains(&entry.database_id)
                     }),
@@ -270,7 +265,7 @@ impl Extract<'_> {
         let Some(section) = effects.sections.iter().find(|section| ids.contains(&section.database_id)) else {
             return Ok(false);
         };
-        let Some(tenants) = self.live.map(|live| live.tenants()) else { return Ok(true) };
+        let Some(tenants) = self.live().map(|live| live.tenants()) else { return Ok(true) };
         let Some(tenant) = tenants.of_name(self.database) else { return Ok(true) };
         let removed = tenants.removed_collections(tenant, section)?;
         Ok(removed.is_none_or(|names| names.iter().any(|name| self.wants(name))))
@@ -284,7 +279,27 @@ impl Extract<'_> {
     }
 
     fn proceed(&self) -> Result<()> {
-        if (self.is_cancelled)() { Err(ArchiveError::Cancelled.into()) } else { Ok(()) }
+        self.host.map_or(Ok(()), ScratchHost::proceed)
+    }
+
+    /// The databases of the member that does this work.
+    fn live(&self) -> Option<&Arc<Engine>> {
+        self.host.map(|host| &host.engine)
+    }
+}
+
+/// Why the database of a removed tenant can't be restored alone, and what the operator can do instead.
+fn removed_tenant_advice(tenant: &TenantRecord) -> String {
+    let name = TenantRecords::original_name(&tenant.name);
+    if tenant.released_ms != 0 {
+        format!(
+            "the database is of a removed tenant {name}, which can no longer be restored, because its names were released: only a \
+             restore of the whole replica set with `cofferd restore` has its data"
+        )
+    } else {
+        format!(
+            "the database is of the removed tenant {name}: bring it back with `coffer tenant restore {name}`"
+        )
     }
 }
 

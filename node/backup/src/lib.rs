@@ -5,6 +5,8 @@
 //!             │
 //!           worker               on every member: holds its log, keeps the chains' keys, runs its job
 //!
+//! ledger ──► former_keys         every place that has held tenants' keys; destroys former keys in the stores
+//!
 //! replay ──► a new data directory, or a scratch one ──► staging ──► the running replica set
 //! ```
 //!
@@ -24,6 +26,7 @@ mod error;
 mod extract;
 pub mod former_keys;
 mod leader;
+pub mod ledger;
 pub mod peers;
 mod policy;
 mod record;
@@ -44,7 +47,7 @@ pub use extract::{Extract, Extracted};
 pub use leader::lead;
 pub use leader::{BACKUP_LAG, BACKUP_TIME};
 pub use replay::{Replayed, replay};
-pub use scratch::Scratch;
+pub use scratch::{Scratch, ScratchHost};
 pub use shipped_log::ShippedLog;
 pub use worker::hold_log;
 
@@ -54,5 +57,6 @@ pub async fn work(backups: &Arc<Backups>) -> Infallible {
     tokio::select! {
         never = worker::follow(backups, &serving) => never,
         never = worker::keep_keys(backups, &serving) => never,
+        never = scratch::cancel_for_erasures(backups, &serving) => never,
     }
 }

@@ -18,11 +18,11 @@ const QUEUED_CHUNKS: usize = 64;
 /// The state after a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replayed {
-    /// The term of its last entry.
+    /// The term of the last entry in this state.
     pub term: u64,
-    /// The index of that entry.
+    /// The index of the last entry in this state.
     pub index: u64,
-    /// The time of its last command, or of the backup if the log has none.
+    /// The time of the last replayed command, or of the backup if no command was replayed.
     pub time_ms: i64,
     /// Wanted databases that exist in this state, but not in the backup: shredded, or dropped while it was taken.
     pub lacking: BTreeSet<DatabaseId>,
@@ -32,8 +32,9 @@ pub struct Replayed {
 
 /// Restores `plan` from its opened `chain`. Blocks.
 ///
-/// `wanted` says whether the entry with an index is applied to a database; with index 0, whether it is loaded. The admin
-/// database always is. `proceed` is called often, with the bytes since its last call, and can end the work.
+/// `wanted` says whether the entry with a given index is applied to a given database. With the index 0, it says whether that database is
+/// loaded from the backup. The admin database is always loaded and replayed. `proceed` is called often, with the number of bytes read since
+/// its last call, and ends the work by returning an error.
 ///
 /// # Errors
 /// Those of `proceed`; the store or the disk fails; an object is missing, corrupted or of a newer version.
@@ -113,7 +114,9 @@ pub fn replay(
                 }
             }
             into.skip_to(term, index);
-            (state.term, state.index, state.time_ms) = (term, index, state.time_ms.max(time_ms));
+            state.term = term;
+            state.index = index;
+            state.time_ms = state.time_ms.max(time_ms);
         }
     }
     state.lacking.retain(|id| engine.databases().name(*id).is_some());
@@ -121,6 +124,7 @@ pub fn replay(
     Ok(state)
 }
 
+/// Loads one database of a backup. A second thread reads and decrypts the chunks meanwhile.
 fn load(
     chain: &Chain,
     database: &ArchivedDatabase,

@@ -1,36 +1,92 @@
-//! A temporary place to restore into. Its files are encrypted under a key that is only in memory.
+//! A *scratch directory*: a temporary place into which backups are restored.
+//!
+//! Invariants:
+//! - The files are encrypted under a key that is only in memory. So they are unreadable once the work has ended, even by a crash.
+//! - On a member, each database is registered before it is loaded. An erasure then cancels the work, and waits until the directory is gone.
 
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use coffer_archive::ArchiveError;
+use coffer_archive::{ArchiveError, Chain, RestorePlan};
 use coffer_disk::Disk;
 use coffer_keyring::kms::{
     EncryptionContext, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped,
 };
-use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId};
-use coffer_storage::{Restoration, StorageError, StorageOptions, remove_tree};
+use coffer_keyring::{ClusterId, DatabaseId, Keyring, KeystoreParams, MemberId, TenantId};
+use coffer_keys::Keys;
+use coffer_keys::tenants::ScratchContents;
+use coffer_replica::Serving;
+use coffer_storage::{Engine, Restoration, StorageError, StorageOptions, remove_tree};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use crate::backups::lock;
+use crate::backups::{Backups, lock};
 use crate::error::Result;
+use crate::replay::{Replayed, replay};
 use crate::scratch_disk::ScratchDisk;
 
 /// Disk space that stays free for the member's log.
 const KEPT_FREE: u64 = 1 << 30;
 
-/// The name of the key that [`Forgetful`] stands in for.
+/// The name of the customer key that [`MemoryKms`] stands in for.
 const NO_KEY: &str = "arn:aws:kms:us-east-1:000000000000:key/00000000-0000-0000-0000-000000000000";
 
-/// A temporary place to restore into. It is deleted when this is dropped.
+/// A scratch directory, which is deleted when this is dropped.
+///
+/// The fields are dropped in their order: the databases are closed, their folder is removed, and only then does the registration end.
 pub struct Scratch {
-    /// The databases. Declared first, so that they are closed before their folder is removed.
+    /// The restored databases.
     pub restoration: Restoration,
     folder: Folder,
+    registration: Option<(ScratchHost, Arc<ScratchContents>)>,
+}
+
+/// The running member on which a scratch directory is used.
+#[derive(Clone)]
+pub struct ScratchHost {
+    /// The member's own databases, and the keys of its tenants.
+    pub(crate) engine: Arc<Engine>,
+    keys: Arc<Keys>,
+    cancel: CancellationToken,
+}
+
+/// The result of [`Scratch::load`].
+pub(crate) struct Loaded {
+    pub(crate) state: Replayed,
+    /// The wanted databases that were left out, because the erasure of their tenant was ordered.
+    pub(crate) erased: BTreeSet<DatabaseId>,
+}
+
+impl ScratchHost {
+    /// The work must end when `cancel` is cancelled. The erasure of a tenant whose data is in the scratch directory cancels that token.
+    pub(crate) fn new(backups: &Backups, serving: &Serving, cancel: CancellationToken) -> Self {
+        Self { engine: serving.engine.clone(), keys: backups.keys.clone(), cancel }
+    }
+
+    /// Fails if the work was cancelled.
+    pub(crate) fn proceed(&self) -> Result<()> {
+        if self.cancel.is_cancelled() { Err(ArchiveError::Cancelled.into()) } else { Ok(()) }
+    }
+}
+
+/// Cancels the work of each scratch directory that has data of a tenant, as soon as the erasure of that tenant is ordered.
+pub(crate) async fn cancel_for_erasures(backups: &Backups, serving: &Serving) -> Infallible {
+    let mut changes = serving.engine.system().changes();
+    loop {
+        changes.mark_unchanged();
+        if let Ok(records) = serving.engine.system().tenants() {
+            backups.keys.scratch.cancel_for_erasures(&records);
+        }
+        // The sender lives as long as this future.
+        drop(changes.changed().await);
+    }
 }
 
 struct Folder {
@@ -40,23 +96,28 @@ struct Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // Through the disk that wrote the files, which keeps track of them in a chaos build. One sync is enough for all.
+        // A chaos build tracks files in the disk that wrote them, so that disk must delete them. One sync of the parent covers all files.
         let removed = remove_tree(&ScratchDisk(self.disk.clone()), &self.path);
         if let Err(error) = removed {
             tracing::warn!(%error, path = %self.path.display(), "can't delete a temporary restore");
         } else if let Some(parent) = self.path.parent() {
-            // If it fails, a crash can bring back only files that nobody can read.
+            // If the sync fails, a crash can bring back only files that nobody can read.
             drop(self.disk.sync_dir(parent));
         }
     }
 }
 
 impl Scratch {
-    /// Creates one below `parent`. Blocks.
+    /// Creates a scratch directory below `parent`, in a process without a serving member. Blocks.
     ///
     /// # Errors
     /// The disk fails.
     pub fn new(parent: &Path) -> Result<Self> {
+        Self::on_host(parent, None)
+    }
+
+    /// As [`Self::new`], and registers the directory with `host`, if there is one.
+    pub(crate) fn on_host(parent: &Path, host: Option<&ScratchHost>) -> Result<Self> {
         let path = parent.join(format!("restore-{:016x}", rand::random::<u64>()));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&path);
         created.map_err(|error| StorageError::io(format!("create {}", path.display()), error))?;
@@ -73,18 +134,80 @@ impl Scratch {
         let keyring = futures::executor::block_on(Keyring::create_on(
             &folder.path.join("keystore.json"),
             params,
-            &Forgetful::default(),
+            &MemoryKms::default(),
             options.disk.clone(),
         ));
         let keyring = keyring.map_err(|error| ArchiveError::System(error.to_string()))?;
-        Ok(Self { restoration: Restoration::begin(&options, &keyring)?, folder })
+        let registration = host.map(|host| {
+            let cancel = host.cancel.clone();
+            (host.clone(), host.keys.scratch.register(move || cancel.cancel()))
+        });
+        Ok(Self { restoration: Restoration::begin(&options, &keyring)?, folder, registration })
     }
 
-    /// Checks that its disk is not about to fill up, or to reach the `reserve` of the member that runs on it.
-    ///
-    /// # Errors
-    /// It is.
-    pub fn check_room(&self, reserve: u64) -> Result<()> {
+    /// Restores the admin database, and the databases that `is_wanted` selects by their id, name and [owner](Self::owner). Blocks.
+    pub(crate) fn load(
+        &self,
+        plan: &RestorePlan<'_>,
+        chain: &Chain,
+        is_wanted: impl Fn(DatabaseId, &str, Option<TenantId>) -> bool,
+    ) -> Result<Loaded> {
+        let mut erased = BTreeSet::new();
+        // The first decision about a database stands, because loading only some of its entries would give a state that never existed.
+        let mut decisions = BTreeMap::new();
+        let decide = RefCell::new(|id: DatabaseId, name: &str| -> Result<bool> {
+            if let Some(is_loaded) = decisions.get(&id) {
+                return Ok(*is_loaded);
+            }
+            let owner = self.owner(id, name)?;
+            let mut is_loaded = is_wanted(id, name, owner);
+            if is_loaded && !self.admit(id, owner)? {
+                is_loaded = false;
+                erased.insert(id);
+            }
+            decisions.insert(id, is_loaded);
+            Ok(is_loaded)
+        });
+        let failure = RefCell::new(None);
+        let wanted = |engine: &Engine, id: DatabaseId, _: u64| {
+            let decision =
+                engine.databases().name(id).map_or(Ok(false), |name| (decide.borrow_mut())(id, &name));
+            decision.unwrap_or_else(|error| {
+                failure.replace(Some(error));
+                false
+            })
+        };
+        let proceed = || failure.take().map_or_else(|| self.proceed(), Err);
+        let chain = self.host().map_or_else(|| chain.clone(), |host| chain.until(host.cancel.clone()));
+        let state = replay(plan, &chain, &self.restoration, wanted, |_| proceed())?;
+        proceed()?;
+        Ok(Loaded { state, erased })
+    }
+
+    /// The tenant of a database in the state that is restored so far. For a database that is not loaded, the patterns of that time decide.
+    pub(crate) fn owner(&self, database: DatabaseId, name: &str) -> Result<Option<TenantId>> {
+        let restored = self.restoration.engine();
+        let records = restored.system().tenants()?;
+        let by_name =
+            || records.owner(name).filter(|tenant| tenant.removed_ms == 0).map(|tenant| TenantId(tenant.id));
+        Ok(restored.databases().tenant_of(database).or_else(by_name))
+    }
+
+    /// Registers a database of the tenant `owner` before it is loaded. Returns false if the database must not be loaded, because the erasure
+    /// of its tenant was ordered.
+    pub(crate) fn admit(&self, database: DatabaseId, owner: Option<TenantId>) -> Result<bool> {
+        let Some((host, contents)) = &self.registration else { return Ok(true) };
+        Ok(contents.admit(database, owner, || host.engine.system().tenants())?)
+    }
+
+    fn host(&self) -> Option<&ScratchHost> {
+        self.registration.as_ref().map(|(host, _)| host)
+    }
+
+    /// Fails if the work was cancelled, or if the disk is about to fill up or to reach the member's reserve.
+    pub(crate) fn proceed(&self) -> Result<()> {
+        self.host().map_or(Ok(()), ScratchHost::proceed)?;
+        let reserve = self.host().map_or(0, |host| host.engine.databases().space().reserve());
         let free =
             rustix::fs::statvfs(&self.folder.path).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         if free.is_ok_and(|free| free < KEPT_FREE.saturating_add(reserve)) {
@@ -98,12 +221,13 @@ impl Scratch {
     }
 }
 
-/// Wraps a master key by remembering it until the keystore is created.
+/// Stands in for a key service while a keystore is created. It keeps the master key in memory until the keystore has checked the wrap, and
+/// the wrap in the keystore's file contains nothing of the key.
 #[derive(Default)]
-struct Forgetful(Mutex<Zeroizing<Vec<u8>>>);
+struct MemoryKms(Mutex<Zeroizing<Vec<u8>>>);
 
 #[async_trait]
-impl Kms for Forgetful {
+impl Kms for MemoryKms {
     async fn encrypt(
         &self,
         _: &Region,

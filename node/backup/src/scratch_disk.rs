@@ -1,6 +1,6 @@
-//! The disk under a temporary restore. Nobody can read such a restore after a crash, so it needs no syncs.
+//! The disk under a scratch directory. Nobody can read a scratch directory after a crash, so its files need no syncs.
 //!
-//! Restoring and opening a database takes more than ten syncs, which would be most of the time for thousands of small ones.
+//! Restoring and opening a database takes more than ten syncs, which would be most of the time for thousands of small databases.
 
 use std::any::Any;
 use std::ffi::OsString;
@@ -13,6 +13,7 @@ use coffer_disk::{Disk, DiskFile, DiskMeta, OpenMode};
 /// Larger files are still synced. Otherwise gigabytes would pile up in the page cache, and delay the syncs of the member's log.
 const MAX_UNSYNCED_BYTES: u64 = 4 << 20;
 
+/// Passes all operations on to another disk, except for most syncs.
 pub(crate) struct ScratchDisk(pub(crate) Arc<dyn Disk>);
 
 struct ScratchFile(Arc<dyn DiskFile>);

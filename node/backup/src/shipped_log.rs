@@ -64,7 +64,7 @@ impl ShippedLog {
         of_log.chain(self.catalog.backups().map(|(_, backup)| (backup.log_index, backup.time_ms))).max()
     }
 
-    /// Whether [`Self::append_to`] would give `log` all that the stores have. If not, only a restore has the later entries.
+    /// Whether [`Self::append_to`] would give `log` all that the stores have. If not, only a restore of the backups can bring back the later entries.
     pub fn continues(&self, log: &LogStore) -> bool {
         let mut next = first_uncommitted(log);
         while let Some((_, segments)) = self.segments_from(next) {
@@ -115,8 +115,8 @@ impl ShippedLog {
     }
 }
 
-/// Whether `chain` goes beyond the committed entries of `log` in an earlier term than theirs. An earlier recovery has then left its entries
-/// behind.
+/// Whether `chain` has entries beyond the last committed entry of `log`, but from an earlier term than that entry. An earlier recovery has
+/// then abandoned those entries of the chain.
 fn is_abandoned(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> Result<bool> {
     let Some(committed) = log.committed().max(log.purged()) else { return Ok(false) };
     let beyond = chain.segments.iter().filter(|name| name.first < name.end && name.end > committed.index + 1);
@@ -129,7 +129,7 @@ fn is_abandoned(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> Result<bool
     Ok(last_term.is_some_and(|term| term < *committed.leader_id))
 }
 
-/// Whether the last entry of `chain` differs from the one that `log` has committed at that index. False if either can't be read.
+/// Whether the last entry of `chain` differs from the entry that `log` has committed at that index. False if either entry can't be read.
 fn contradicts(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> bool {
     let differs = || {
         let last = chain.segments.iter().filter(|name| name.first < name.end).max_by_key(|name| name.end)?;
@@ -144,7 +144,8 @@ fn first_uncommitted(log: &LogStore) -> u64 {
     log.committed().max(log.purged()).map_or(0, |id| id.index + 1)
 }
 
-/// Reads the entry `id`, without its parts for the `shredded` databases, to which it adds. A later entry drops each of those databases.
+/// Reads the entry `id` without its parts for shredded databases, and adds newly found ones to `shredded`. Those parts are not needed,
+/// because a later entry drops each of those databases.
 fn whole_entry(
     chain: &Chain,
     segment: &mut Segment,
@@ -159,7 +160,7 @@ fn whole_entry(
             None => {}
         }
     }
-    reassemble_entry(id, parts, |tenant| {
+    let complete_tenant = |tenant: TenantRecord| -> Result<TenantRecord> {
         // Backups never have the secret of a running conversion. The newest wrap has all earlier versions of the tenant's key.
         let detached = (TenantRecord { conversion_secret: None, ..tenant }, id.index);
         let mut wraps = chain.newer_wraps([&detached].into_iter())?;
@@ -169,5 +170,8 @@ fn whole_entry(
             // The tenant was erased later.
             (None, None) => Ok(detached.0),
         }
+    };
+    reassemble_entry(id, parts, complete_tenant, |wanted| {
+        Ok(chain.read_custom_data(vec![wanted])?.pop().unwrap_or_default().data)
     })
 }

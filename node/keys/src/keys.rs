@@ -13,7 +13,7 @@ use crate::alerts::Alerts;
 use crate::audit::Audit;
 use crate::cmk::{KMS_PROBES, KeyAccess, KmsStatus};
 use crate::inventory::Inventory;
-use crate::tenants::Registry;
+use crate::tenants::{Registry, ScratchDirectories};
 
 /// A member with what it holds of the customer's key: shared by the boot, the services and the watch of the key.
 pub struct Keys {
@@ -27,6 +27,8 @@ pub struct Keys {
     pub audit: Audit,
     /// Every key that can decrypt anything of the replica set.
     pub inventory: Inventory,
+    /// The directories into which this member is restoring backups.
+    pub scratch: ScratchDirectories,
     /// What this member knows of each tenant's key.
     pub(crate) tenants: Registry,
     /// The version of the replicated settings that is in force and in the keystore.
@@ -43,6 +45,7 @@ impl Keys {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),
             inventory: Inventory::default(),
+            scratch: ScratchDirectories::default(),
             tenants: Registry::default(),
             stored_settings: watch::Sender::new(0),
             probes: Default::default(),

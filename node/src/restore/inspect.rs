@@ -96,15 +96,7 @@ fn cat(
     let usage = || RestoreError::Usage("name a collection as DB.COLLECTION".to_owned());
     let (database, collection) =
         namespace.split_once('.').filter(|(_, name)| !name.is_empty()).ok_or_else(usage)?;
-    let extract = Extract {
-        catalog,
-        cmks,
-        parent: &std::env::temp_dir(),
-        database,
-        collection,
-        live: None,
-        is_cancelled: &|| false,
-    };
+    let extract = Extract { catalog, cmks, parent: &std::env::temp_dir(), database, collection, host: None };
     let Extracted { scratch, database, note, .. } = extract.at(target.target())?;
     note.into_iter().for_each(warn);
     scratch.restoration.documents(database, collection, |bytes| {

@@ -1,8 +1,10 @@
-//! Streams all databases of a tenant as of one moment.
+//! Streams all databases of a tenant as of one moment, except for the copies that restores have made beside them.
 //!
 //! Invariants:
 //! - An incomplete archive ends with an error.
 //! - A client that doesn't read can't keep a revoked tenant's key in memory.
+//! - An export ends when its tenant is suspended or removed, or when the tenant's erasure is ordered.
+//! - One tenant's exports can't keep another tenant from starting one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +13,24 @@ use bytes::Bytes;
 use coffer_commands::tenants::{await_opening, consumer};
 use coffer_commands::{Context, DumpArchive};
 use coffer_keyring::TenantId;
+use coffer_keys::tenants::copies::is_copy;
 use coffer_keys::tenants::store;
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::message;
 use coffer_proto::v1::ExportPiece;
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, Weight, blocking};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-/// Exports at once on a member.
-const MAX_EXPORTS: usize = 4;
+/// Most exports at once on a member.
+const MAX_EXPORTS: usize = 16;
+
+/// A tenant that has a running export gets another only while the member runs fewer than this many. The rest of [`MAX_EXPORTS`] is kept
+/// for the tenants that have none.
+const SHARED_EXPORTS: usize = 4;
 
 const MAX_PIECE_BYTES: usize = 1 << 20;
 
@@ -35,39 +43,74 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The exports of a member.
 pub struct Exports {
     context: Context,
-    places: Arc<Semaphore>,
+    running: Running,
+}
+
+/// The tenant id of each running export.
+type Running = Arc<Mutex<Vec<u64>>>;
+
+/// Counts one export as running until it is dropped.
+struct Permit {
+    running: Running,
+    tenant_id: u64,
 }
 
 /// An export that is under way. Dropping it ends the export.
 pub struct Export {
     pieces: mpsc::Receiver<ExportPiece>,
-    /// Until its result is taken.
+    /// The task that reads the databases; `None` once its result is taken.
     reader: Option<JoinHandle<Result<(), ServiceError>>>,
 }
 
+/// Reads a tenant's databases for one export.
 struct Reader {
     context: Context,
     serving: Arc<Serving>,
+    /// The tenant's record when the export was authorized.
     tenant: TenantRecord,
-    /// The names of its databases in the exported state.
+    /// The names of the exported databases.
     names: Vec<String>,
-    _place: OwnedSemaphorePermit,
+    _permit: Permit,
+}
+
+impl Permit {
+    fn take(running: &Running, tenant_id: u64) -> Result<Self, ServiceError> {
+        let mut tenants = running.lock();
+        let limit = if tenants.contains(&tenant_id) { SHARED_EXPORTS } else { MAX_EXPORTS };
+        if tenants.len() >= limit {
+            return Err(ServiceError::Overloaded {
+                queue: "exports of tenants are running",
+                retry_after: Duration::from_secs(1),
+            });
+        }
+        tenants.push(tenant_id);
+        Ok(Self { running: running.clone(), tenant_id })
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut tenants = self.running.lock();
+        if let Some(position) = tenants.iter().position(|id| *id == self.tenant_id) {
+            tenants.swap_remove(position);
+        }
+    }
 }
 
 impl Exports {
     /// The exports of the member of `context`.
     pub fn new(context: Context) -> Self {
-        Self { context, places: Arc::new(Semaphore::new(MAX_EXPORTS)) }
+        Self { context, running: Running::default() }
     }
 
-    /// Begins an export of the latest state.
+    /// Begins an export of the latest state. `tenant` is the record by which the caller was authorized: if that record is suspended or has
+    /// an erasure, the caller must be an operator, who can still export the tenant.
     ///
     /// # Errors
     /// This member doesn't lead, or is busy with other exports; or the tenant is removed, locked or being converted.
-    pub async fn begin(&self, name: &str, deadline: &Deadline) -> Result<Export, ServiceError> {
+    pub async fn begin(&self, tenant: TenantRecord, deadline: &Deadline) -> Result<Export, ServiceError> {
         let context = self.context.clone();
         let serving = self.context.serving()?;
-        let (tenant, _) = store::find(&serving, name, deadline).await?;
         if tenant.is_removed || tenant.is_returning {
             return Err(Refusal::not_now("the tenant was removed: restore it first").into());
         } else if !serving.engine.tenants().unconverted(&tenant).is_empty() {
@@ -76,22 +119,18 @@ impl Exports {
             )
             .into());
         }
-        let busy = ServiceError::Overloaded {
-            queue: "exports of tenants are running",
-            retry_after: Duration::from_secs(1),
-        };
-        let place = self.places.clone().try_acquire_owned().map_err(|_| busy)?;
-        let names = Vec::from_iter(store::databases(&serving, &tenant).into_iter().map(|(name, _)| name));
+        let permit = Permit::take(&self.running, tenant.id)?;
+        let names = exported_names(&serving, &tenant)?;
         for name in &names {
             await_opening(&context, name, deadline).await?;
         }
         let snapshot = serving.engine.databases().read_snapshot(None);
-        if store::databases(&serving, &tenant).iter().map(|(name, _)| name).ne(&names) {
+        if exported_names(&serving, &tenant)? != names {
             return Err(ServiceError::ReadNotConfirmed(
                 "a database of the tenant was created or dropped just now",
             ));
         }
-        let reader = Reader { context, serving, tenant, names, _place: place };
+        let reader = Reader { context, serving, tenant, names, _permit: permit };
         let log_index = snapshot.index();
         let serving = reader.serving.clone();
         let names = reader.names.clone();
@@ -109,7 +148,7 @@ impl Exports {
             .await?;
         store::audit(
             &self.context.access.keys,
-            name,
+            &reader.tenant.name,
             format!("its export as of log index {log_index} has begun"),
         );
         let (send, pieces) = mpsc::channel(1);
@@ -117,11 +156,19 @@ impl Exports {
     }
 }
 
+/// The names of the present databases of `tenant`, without its copies.
+fn exported_names(serving: &Serving, tenant: &TenantRecord) -> Result<Vec<String>, ServiceError> {
+    let records = store::read(serving)?;
+    let present = records.named(&tenant.name).map_or(tenant, |(present, _)| present);
+    let databases = store::databases(serving, tenant).into_iter();
+    Ok(databases.filter(|(_, id)| !is_copy(present, *id)).map(|(name, _)| name).collect())
+}
+
 impl Export {
     /// The next piece; `None` once the archive is complete.
     ///
     /// # Errors
-    /// The tenant was locked or removed, the member stops, or the caller has waited too long.
+    /// The tenant was locked, suspended, restored or removed, or its erasure was ordered; the member stops, or the caller has waited too long.
     pub async fn next(&mut self) -> Result<Option<ExportPiece>, ServiceError> {
         match (self.pieces.recv().await, self.reader.as_mut()) {
             (None, Some(reader)) => {
@@ -177,6 +224,11 @@ impl Reader {
         }
     }
 
+    /// Whether an operator exports a tenant whose own requests are refused. Such an export doesn't pass the gate, and is not billed.
+    fn bypasses_gate(&self) -> bool {
+        self.tenant.is_suspended || self.tenant.erasure.is_some()
+    }
+
     /// Runs blocking work within the tenant's share.
     async fn read<T: Send + 'static>(
         &self,
@@ -186,15 +238,45 @@ impl Reader {
             self.names.first().map_or(Consumer::MEMBER, |name| consumer(&self.context, None, name));
         let deadline = Deadline::after(TIMEOUT);
         let place = self.context.reads.enter_for(consumer, 0, &deadline).await?;
-        let work = blocking("the next documents were read", place, &deadline, work);
-        self.context.member.requests().run(consumer, Weight::Light, 0, &deadline, work).await
+        let work = async {
+            // Within the request, so that passing the gate bills the tenant.
+            self.check_admitted()?;
+            blocking("the next documents were read", place, &deadline, work).await
+        };
+        let requests = self.context.member.requests();
+        if self.bypasses_gate() {
+            requests.run_as_member(consumer, Weight::Light, 0, &deadline, work).await
+        } else {
+            requests.run(consumer, Weight::Light, 0, &deadline, work).await
+        }
     }
 
-    /// Resolves when the export must let go of the tenant's data.
+    /// Fails if the tenant's state no longer allows this export.
+    fn check_admitted(&self) -> Result<(), ServiceError> {
+        if !self.bypasses_gate() {
+            let gate = self.serving.engine.databases().gate();
+            return Ok(self.names.iter().try_for_each(|name| gate.admit(name))?);
+        }
+        let records = store::read(&self.serving)?;
+        let erasure = records.named(&self.tenant.name).and_then(|(present, _)| present.erasure);
+        if erasure.is_some_and(|erasure| erasure.begun_ms != 0 || self.tenant.erasure.is_none()) {
+            return Err(Refusal::not_now(
+                "the tenant's erasure was ordered, or has begun, during the export",
+            )
+            .into());
+        }
+        Ok(())
+    }
+
+    /// Resolves when the export must release the tenant's data, also while the client doesn't read.
     async fn ended(&self) -> ServiceError {
         let tenants = self.serving.engine.tenants();
         let draining = self.context.member.draining();
+        let mut changes = self.serving.engine.system().changes();
         while !draining.is_cancelled() {
+            if let Err(refusal) = self.check_admitted() {
+                return refusal;
+            }
             tenants.want(TenantId(self.tenant.id));
             let is_gone =
                 |name: &String| tenants.is_shut(name) || self.serving.engine.databases().id(name).is_none();
@@ -202,7 +284,7 @@ impl Reader {
                 return Refusal::not_now("a database of the tenant was locked or dropped during the export")
                     .into();
             }
-            draining.run_until_cancelled(sleep(POLL_INTERVAL)).await;
+            draining.run_until_cancelled(timeout(POLL_INTERVAL, changes.changed())).await;
         }
         ServiceError::ReadNotConfirmed("the member stops")
     }

@@ -65,6 +65,8 @@ pub struct DatabaseInstance {
     writes_end: AtomicU64,
     /// The same, as far as known to be flushed.
     flushed_end: AtomicU64,
+    /// The index of the last entry that has replaced all collections by restored ones; 0 for none since the instance was opened.
+    last_switch: AtomicU64,
 }
 
 /// The data after an entry, with its catalog. Indexes that are ready in the catalog are complete in the data.
@@ -111,6 +113,7 @@ impl DatabaseInstance {
             has_deleted_ranges: AtomicBool::new(true),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),
+            last_switch: AtomicU64::new(0),
         };
         let applied = instance.applied()?.map_or(0, |id| id.index + 1);
         instance.writes_end.store(applied, Ordering::Release);
@@ -506,6 +509,16 @@ impl DatabaseInstance {
     /// An unreadable record in this instance.
     pub fn record(&self, source: wire::WireError) -> StorageError {
         StorageError::Record { instance: self.name.clone(), source }
+    }
+
+    /// Notes that the published entry `index` has replaced all collections by restored ones, which ends the open cursors.
+    pub fn note_switch(&self, index: u64) {
+        self.last_switch.store(index, Ordering::Release);
+    }
+
+    /// The index of the last [`Self::note_switch`]; 0 if there was none.
+    pub fn last_switch(&self) -> u64 {
+        self.last_switch.load(Ordering::Acquire)
     }
 
     /// Whether it may still be read.

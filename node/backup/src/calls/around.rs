@@ -1,4 +1,4 @@
-//! The writes near a time, to find the log index of an event.
+//! Lists the writes in the backups near a given time, so that an operator can find the log index of an event such as a mistaken drop.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -13,16 +13,17 @@ use coffer_storage::Engine;
 use crate::changes::catalog_change;
 use crate::error::Result;
 
-/// Writes that are listed before a time, and after it. So many drops are listed besides.
+/// Most writes that are listed on each side of the time. As many drops are listed in addition.
 const WRITES: usize = 50;
 
 /// How far from the time drops are looked for, however many other writes lie in between.
 const DROPS_WITHIN_MS: i64 = 60_000;
 
-/// Most segments that are read on each side.
+/// Most segments of the log that are read on each side of the time.
 const MAX_SEGMENTS: usize = 64;
 
-/// The writes of clients that are nearest to `time_ms`, in the order of the log, and why some may be missing. Blocks.
+/// The writes of clients that are nearest to `time_ms`, in the order of the log, and warnings that say why some may be missing.
+/// Blocks.
 pub(super) fn around(
     catalog: &Catalog,
     cmks: &Cmks,
@@ -35,9 +36,9 @@ pub(super) fn around(
     let at = segments.partition_point(|(_, name)| name.until_ms <= time_ms);
     let mut search =
         Search { cmks, time_ms, chains: BTreeMap::new(), writes: BTreeMap::new(), warnings: BTreeSet::new() };
-    // The first one that ends after the time can have writes of both sides.
-    search.side(segments.iter().take(at + 1).rev(), false);
-    search.side(segments.iter().skip(at), true);
+    // The first segment that ends after the time can have writes of both sides.
+    search.read_side(segments.iter().take(at + 1).rev(), false);
+    search.read_side(segments.iter().skip(at), true);
     let names = search.names();
     let mut writes: Vec<_> = search.writes.into_values().collect();
     for write in writes.iter_mut().filter(|write| write.database.is_empty()) {
@@ -51,15 +52,18 @@ struct Search<'a> {
     cmks: &'a Cmks,
     time_ms: i64,
     chains: BTreeMap<u64, (&'a ListedChain, Chain)>,
-    /// By log index, since segments can overlap.
+    /// The writes found so far, by their log indexes, because segments can overlap.
     writes: BTreeMap<u64, LoggedWrite>,
     warnings: BTreeSet<String>,
 }
 
 impl<'a> Search<'a> {
-    /// Reads away from the time until there are enough writes, and no drop is near.
-    fn side<'s>(&mut self, segments: impl Iterator<Item = &'s (&'a ListedChain, SegmentName)>, is_later: bool)
-    where
+    /// Reads `segments`, which lead away from the time, until there are enough writes and the distance exceeds [`DROPS_WITHIN_MS`].
+    fn read_side<'s>(
+        &mut self,
+        segments: impl Iterator<Item = &'s (&'a ListedChain, SegmentName)>,
+        is_later: bool,
+    ) where
         'a: 's,
     {
         let mut writes = 0;
@@ -77,7 +81,7 @@ impl<'a> Search<'a> {
                     let is_wanted = (entry.time_ms > self.time_ms) == is_later && *count < WRITES;
                     if is_wanted
                         && let Entry::Vacant(place) = self.writes.entry(index)
-                        && let Some(write) = logged(&mut segment, index)?
+                        && let Some(write) = describe_write(&mut segment, index)?
                     {
                         place.insert(write);
                         *count += 1;
@@ -127,8 +131,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// `None` for an entry of the replica set itself.
-fn logged(segment: &mut Segment, log_index: u64) -> Result<Option<LoggedWrite>> {
+/// Describes the entry `log_index` for an operator; `None` if the entry is no write of a client.
+fn describe_write(segment: &mut Segment, log_index: u64) -> Result<Option<LoggedWrite>> {
     let Some(entry) = segment.described(log_index) else { return Ok(None) };
     let kind = match entry.kind() {
         EntryKind::Internal => return Ok(None),
@@ -146,7 +150,7 @@ fn logged(segment: &mut Segment, log_index: u64) -> Result<Option<LoggedWrite>> 
     let time_ms = entry.time_ms;
     let kind = kind.to_owned();
     let write = LoggedWrite { log_index, time_ms, database_id, kind, ..LoggedWrite::default() };
-    // The first two are entries of the admin database.
+    // Entries that create or drop a database are stored under the admin database, so only their commands show the database.
     Ok(Some(match catalog_change(segment, log_index)? {
         Some(Action::CreateDatabase(new)) => {
             LoggedWrite { database_id: log_index, database: new.name, ..write }

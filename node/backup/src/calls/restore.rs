@@ -1,12 +1,13 @@
 //! Restores a database or a collection into the running replica set.
 //!
-//! The leader restores the database into a scratch directory, and copies it into temporary collections, as `$out` does.
-//! They get their names only when all are complete, and never those of existing collections.
+//! The leader restores the database into a scratch directory, and copies it into hidden collections. These get their names only when all
+//! are complete. A restore never replaces an existing collection.
 
 use std::sync::Arc;
 
 use coffer_archive::{ArchiveError, Target};
 use coffer_commands::tenants::await_opening;
+use coffer_commands::write::validate_target;
 use coffer_document::{validate_database_name, validate_namespace};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{BackupRecord, RenameCollection, RestoreRecord};
@@ -14,20 +15,21 @@ use coffer_proto::v1::{RestoreJob, StartRestoreRequest};
 use coffer_replica::system_records::{Expect, remove};
 use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::{StorageError, SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
-use tokio::sync::mpsc;
 
 use super::leading;
 use super::settings::invalid;
 use crate::backups::Backups;
 use crate::error::{Result, refuse};
-use crate::extract::{Extract, Extracted};
+use crate::extract::{ERASURE_ORDERED, Extract, Extracted};
 use crate::record::{self, RAFT_LIMIT, edit, next_id, open_chains, require_store, short};
-use crate::staging::{ENTRY_LIMIT, Piece, Staged, Staging, send_collection};
+use crate::scratch::ScratchHost;
+use crate::staging::{ENTRY_LIMIT, PieceSender, Staged, Staging};
 use crate::worker::in_background;
 
-/// Restores that the record remembers.
+/// How many restores the record of the backups remembers.
 const REMEMBERED: usize = 8;
 
+/// Stands for the name of a tenant's collection in that record.
 const HIDDEN_NAME: &str = "(hidden)";
 
 const WITHOUT_EXPIRY: &str = "TTL indexes were restored without expireAfterSeconds: set it with collMod";
@@ -52,6 +54,9 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
             validate_namespace(database, collection)
         };
         valid.map_err(ServiceError::from)?;
+    }
+    if !request.to_collection.is_empty() {
+        validate_target(&request.to_database, &request.to_collection).map_err(ServiceError::from)?;
     }
     await_opening(&backups.commands, &request.to_database, &Deadline::after(ENTRY_LIMIT)).await?;
     let term = serving.term();
@@ -91,6 +96,7 @@ fn recorded_request(serving: &Serving, request: &StartRestoreRequest) -> StartRe
     recorded
 }
 
+/// Refuses a target collection that exists, or a target database that has collections.
 fn check_free(serving: &Serving, request: &StartRestoreRequest) -> Result<()> {
     let Some(database) = serving.engine.databases().id(&request.to_database) else { return Ok(()) };
     let is_taken = |name: &str| match request.to_collection.as_str() {
@@ -111,6 +117,7 @@ fn check_free(serving: &Serving, request: &StartRestoreRequest) -> Result<()> {
     Ok(())
 }
 
+/// A running restore of one database or collection.
 struct Restore {
     backups: Arc<Backups>,
     serving: Arc<Serving>,
@@ -137,7 +144,7 @@ impl Restore {
             jobs.filter(|job| job.id == self.job.id).for_each(|job| job.clone_from(&self.job));
             Ok(())
         };
-        // A later leader records that it failed.
+        // If this term ends first, the next leader records the restore as failed.
         while self.leads() && edit(&self.serving, finish).await.is_err() {
             tokio::time::sleep(RAFT_LIMIT / 10).await;
         }
@@ -150,19 +157,27 @@ impl Restore {
     async fn copy(&mut self, record: BackupRecord) -> Result<()> {
         let target = Target::from(self.request.target);
         if open_chains(&record).next().is_some() && !matches!(target, Target::Backup(_)) {
-            // Older moments can be restored without it, but `latest` would silently be less.
+            // Older moments can be restored without this shipment, but `latest` would silently lack the last writes.
             let shipped = self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await;
             shipped.map(drop).or_else(|error| if target == Target::Latest { Err(error) } else { Ok(()) })?;
         }
-        let (send, mut pieces) = mpsc::channel(2);
+        let cancel = self.backups.member.draining().child_token();
+        // Ends the thread, and so deletes the scratch directory, if this future fails or is dropped.
+        let _cancel_on_return = cancel.clone().drop_guard();
+        let (sender, mut pieces) = PieceSender::channel(cancel.clone());
+        let host = ScratchHost::new(&self.backups, &self.serving, cancel.clone());
         let backups = self.backups.clone();
-        let serving = self.serving.clone();
         let request = self.request.clone();
-        let reader = tokio::spawn(in_background(move || read(&backups, &serving, &record, &request, &send)));
+        let reader = tokio::spawn(in_background(move || read(&backups, &host, &record, &request, &sender)));
         while let Some(piece) = pieces.recv().await {
             self.staging.add(piece).await?;
         }
-        let (log_index, note) = reader.await.map_err(|_| ArchiveError::Cancelled)??;
+        let outcome = reader.await.map_err(|_| ArchiveError::Cancelled)?;
+        // Only an erasure cancels the work of a member that keeps running.
+        if cancel.is_cancelled() && !self.backups.member.draining().is_cancelled() {
+            return Err(refuse(ERASURE_ORDERED));
+        }
+        let (log_index, note) = outcome?;
         self.job.log_index = log_index;
         self.job.notes.extend(
             self.staging.has_removed_expiry.then(|| WITHOUT_EXPIRY.to_owned()).into_iter().chain(note),
@@ -182,38 +197,37 @@ impl Restore {
     }
 }
 
-/// Restores the database into a scratch directory and sends what was asked for. Returns the log index of its state, and
-/// a note if that is an earlier one.
+/// Restores the database into a scratch directory, and sends the requested collections. Returns the log index of the restored state, and
+/// a note if that state is earlier than the requested one. Blocks.
 fn read(
     backups: &Backups,
-    serving: &Serving,
+    host: &ScratchHost,
     record: &BackupRecord,
     request: &StartRestoreRequest,
-    send: &mpsc::Sender<Piece>,
+    pieces: &PieceSender,
 ) -> Result<(u64, Option<String>)> {
     let extract = Extract {
         catalog: &backups.catalog(record)?,
         cmks: &backups.cmks(record),
-        parent: &serving.engine.databases().temporary_dir(),
+        parent: &host.engine.databases().temporary_dir(),
         database: &request.database,
         collection: &request.collection,
-        live: Some(&serving.engine),
-        is_cancelled: &|| send.is_closed(),
+        host: Some(host),
     };
     let Extracted { scratch, database, tenant, collections, index, note } =
         extract.at(request.target.into())?;
-    let tenants = serving.engine.tenants();
+    let tenants = host.engine.tenants();
     tenants
         .check_copy(tenant.or(tenants.of_name(&request.database)), &request.to_database)
         .map_err(StorageError::from)?;
     for collection in &collections {
         let name = if request.collection.is_empty() { collection } else { &request.to_collection };
-        send_collection(&scratch.restoration, (database, collection), (&request.to_database, name), send)?;
+        pieces.send_collection(&scratch.restoration, (database, collection), (&request.to_database, name))?;
     }
     Ok((index, note))
 }
 
-/// Lets documents expire again after a restore of the whole replica set. Returns false if there was none to accept.
+/// Lets documents expire again after a restore of the whole replica set. Returns false if no such restore awaits acceptance.
 ///
 /// # Errors
 /// This member does not lead.

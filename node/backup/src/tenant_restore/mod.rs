@@ -1,11 +1,14 @@
 //! Restores all databases of a tenant to one moment, in place or beside the present ones.
 //!
-//! Orders wait in a replicated queue, and the leader carries out one at a time. It fills temporary collections, and then one entry
-//! gives all of them their names.
+//! Orders wait in a replicated queue, and the leader carries out one at a time. The leader fills hidden collections, and then one log
+//! entry, the *switch*, gives all of them their names.
 //!
-//! Invariant: before that entry the tenant's data is unchanged, so the next leader starts over. The entry itself records that it was
-//! applied, so no leader repeats it.
+//! Invariants:
+//! - Before the switch the tenant's data is unchanged, so the next leader starts over. The switch records that it was applied, so no
+//!   leader repeats it.
+//! - A switch replaces only data that the backups have, so a restore in place can be undone.
 
+mod beside;
 mod queue;
 mod read;
 mod work;
@@ -28,7 +31,7 @@ use crate::calls::leading;
 use crate::error::{Result, refuse};
 use crate::record::{self, require_store};
 
-/// Orders a restore. Retrying an order that is not finished returns that one.
+/// Orders a restore. If the same order is queued or running, returns that restore instead.
 ///
 /// # Errors
 /// This member doesn't lead, backups are not set up, the request is invalid, or the tenant can't be restored in its state.
@@ -89,7 +92,7 @@ fn check_state(tenant: &TenantRecord, now_ms: i64) -> Result<()> {
     Err(refuse(format!("the tenant {} {why}", tenant.name)))
 }
 
-/// The moment that a request means; `None`: the latest.
+/// The moment that `request` asks for; `None` for the latest state.
 fn target(tenant: &TenantRecord, request: &RestoreTenantRequest) -> Result<Option<RestoreTarget>, Refusal> {
     let given = request.target.filter(|target| target.target.is_some());
     let is_removed = tenant.is_removed || tenant.is_returning;

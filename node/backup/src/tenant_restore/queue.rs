@@ -13,11 +13,13 @@ use crate::record::RAFT_LIMIT;
 
 const RECORD: &str = "tenant-restores";
 
-/// With the longest names and failures, this many fit into a system record.
+/// With the longest names and failures, this many jobs fit into a system record.
 const MAX_JOBS: usize = 64;
+
+/// Most jobs that wait or run.
 const MAX_UNFINISHED: usize = 32;
 
-/// The jobs in this member's state, and what a change of them must expect.
+/// The jobs in this member's state, and the revision that a compare-and-set of their record must expect.
 pub(super) fn read(serving: &Serving) -> Result<(Vec<TenantRestoreJob>, Expect)> {
     let Some(stored) = serving.engine.system().record(SystemKind::Backup, RECORD)? else {
         return Ok((Vec::new(), Expect::Absent));
@@ -77,7 +79,7 @@ pub(super) fn enter(
     }
     let last_id = jobs.last().and_then(|last| last.restore.as_ref()).map_or(0, |last| last.id);
     restore.id = (last_id + 1).max(restore.ordered_ms.unsigned_abs());
-    // Jobs finish in their order, so these are finished ones.
+    // Jobs finish in their order, and only half of them can be unfinished, so the oldest ones are finished.
     jobs.drain(..jobs.len().saturating_sub(MAX_JOBS - 1));
     jobs.push(TenantRestoreJob { restore: Some(restore.clone()), ..job });
     Ok((restore, true))

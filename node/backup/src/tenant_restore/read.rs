@@ -2,98 +2,130 @@
 
 use coffer_archive::{ArchiveError, Target};
 use coffer_keyring::{DatabaseId, TenantId};
+use coffer_keys::tenants::copies::is_copy;
 use coffer_proto::internal::v1::TenantRecord;
-use coffer_replica::Serving;
 use coffer_storage::{Engine, TEMPORARY_PREFIX, TenantRecords};
-use tokio::sync::mpsc;
 
 use crate::backups::Backups;
 use crate::error::{Result, refuse};
 use crate::extract::secret_opener;
 use crate::record;
-use crate::replay::replay;
-use crate::scratch::Scratch;
-use crate::staging::{Piece, send_collection};
+use crate::scratch::{Scratch, ScratchHost};
+use crate::staging::PieceSender;
 
-/// A tenant's databases as they were at one moment.
+/// A tenant's databases as they were at one moment, without the copies that restores had made beside them.
 pub(super) struct PastState {
     scratch: Scratch,
-    /// Each with the name that it is restored under. There is at least one.
+    /// Each database with the name that it is restored under.
     pub(super) databases: Vec<(DatabaseId, String)>,
     pub(super) log_index: u64,
 }
 
 impl PastState {
-    /// Reads only this tenant's databases, the admin database and the log. Blocks.
+    /// Restores the tenant's state at `target` into a scratch directory. `suffix` is added to the names of the databases. Reads only this
+    /// tenant's databases, the admin database and the log. Blocks.
     pub(super) fn read(
         backups: &Backups,
-        serving: &Serving,
+        host: &ScratchHost,
         tenant: &TenantRecord,
-        (target, suffix): (Target, &str),
-        is_cancelled: impl Fn() -> bool,
+        target: Target,
+        suffix: &str,
     ) -> Result<Self> {
-        let live = &serving.engine;
-        let record = record::read(&serving.engine)?;
+        let live = &host.engine;
+        let record = record::read(live)?;
         let catalog = backups.catalog(&record)?;
         let plan = catalog.plan(target)?;
         let chain = plan.chain.open(&backups.cmks(&record))?.with_tenant_keys(secret_opener(live));
-        let scratch = Scratch::new(&live.databases().temporary_dir())?;
-        // A restore beside the present databases leaves out the copies that an earlier one has made.
-        let wanted_name = |engine: &Engine, id| {
-            engine.databases().name(id).filter(|name| {
-                TenantRecords::covers(tenant, name) && (suffix.is_empty() || !name.ends_with(suffix))
-            })
+        let scratch = Scratch::on_host(&live.databases().temporary_dir(), Some(host))?;
+        // A database is the tenant's by its owner at that time, because the tenant's patterns may have changed since.
+        let is_own = |id: DatabaseId, owner: Option<TenantId>| {
+            owner.map_or_else(|| tenant.converted_databases.contains(&id.0), |owner| owner.0 == tenant.id)
         };
-        let proceed = |_| match is_cancelled() {
-            true => Err(ArchiveError::Cancelled.into()),
-            false => scratch.check_room(live.databases().space().reserve()),
+        // Release 0.2.0 has not listed the databases that it converted, so only their names show them in an earlier backup.
+        let may_be_own = |id: DatabaseId, name: &str, owner: Option<TenantId>| {
+            is_own(id, owner) || (owner.is_none() && TenantRecords::covers(tenant, name))
         };
-        let state = replay(
-            &plan,
-            &chain,
-            &scratch.restoration,
-            |engine, id, _| wanted_name(engine, id).is_some(),
-            proceed,
-        )?;
+        let loaded = scratch.load(&plan, &chain, may_be_own)?;
+        let log_index = loaded.state.index;
+
         let restored = scratch.restoration.engine();
-        let mut databases = Vec::new();
+        let past_records = restored.system().tenants()?;
+        let past_tenant = past_records.with_id(tenant.id).map(|(past, _)| past);
+        let mut past = Vec::new();
         for id in restored.databases().ids() {
-            let Some(name) = wanted_name(restored, id) else { continue };
-            if state.lacking.contains(&id) {
+            let Some(name) = restored.databases().name(id) else { continue };
+            if past_tenant.is_some_and(|past| is_copy(past, id)) {
+                continue;
+            } else if loaded.erased.contains(&id) {
+                if is_own(id, scratch.owner(id, &name)?) {
+                    return Err(ArchiveError::Cancelled.into());
+                }
+            } else if loaded.state.lacking.contains(&id) {
                 return Err(refuse(format!(
                     "the backups lack the database {name} as of then, because it was shredded or dropped: choose another moment"
                 )));
-            }
-            // The name may have been somebody else's then.
-            let owner = restored.databases().tenant_of(id);
-            if owner.map_or_else(
-                || tenant.converted_databases.contains(&id.0),
-                |owner| owner == TenantId(tenant.id),
-            ) {
-                databases.push((id, name + suffix));
+            } else if is_own(id, restored.databases().tenant_of(id)) {
+                past.push((id, name));
             }
         }
-        if databases.is_empty() {
+        if past.is_empty() {
             return Err(refuse(format!(
-                "the tenant had no database at log index {}: choose another moment",
-                state.index
+                "the tenant had no database at log index {log_index}: choose another moment"
             )));
         }
-        Ok(Self { scratch, databases, log_index: state.index })
+        let databases = past.into_iter().map(|(id, name)| (id, name + suffix)).collect();
+        let state = Self { scratch, databases, log_index };
+        if suffix.is_empty() {
+            state.check_names(live, tenant)?;
+        }
+        Ok(state)
     }
 
-    /// Sends all collections. Blocks.
-    pub(super) fn send(&self, live: &Engine, pieces: &mpsc::Sender<Piece>) -> Result<()> {
-        let restored = &self.scratch.restoration;
-        for (id, to) in &self.databases {
-            restored.unlock(*id, live)?;
-            for collection in restored.engine().catalogs().list_collections(*id)? {
-                if !collection.name.starts_with(TEMPORARY_PREFIX) {
-                    send_collection(restored, (*id, &collection.name), (to, &collection.name), pieces)?;
-                }
+    /// Checks that each database can be restored under its own name.
+    fn check_names(&self, live: &Engine, tenant: &TenantRecord) -> Result<()> {
+        for (id, name) in &self.databases {
+            let why = if !TenantRecords::covers(tenant, name) {
+                "which its patterns no longer cover: add that name with `coffer tenant set --databases`, or restore with --beside"
+            } else if live.databases().id(name).is_some_and(|present| is_copy(tenant, present)) {
+                "whose name now belongs to a restored copy: drop that copy first"
+            } else {
+                continue;
+            };
+            if self.with_collections(*id, live, |collections| Ok(!collections.is_empty()))? {
+                return Err(refuse(format!(
+                    "at log index {} the tenant had the database {name}, {why}",
+                    self.log_index
+                )));
             }
-            restored.lock(*id)?;
         }
         Ok(())
+    }
+
+    /// Sends all collections, and deletes the scratch directory. Blocks.
+    pub(super) fn send(self, live: &Engine, pieces: &PieceSender) -> Result<()> {
+        for (id, to_database) in &self.databases {
+            self.with_collections(*id, live, |collections| {
+                collections.iter().try_for_each(|name| {
+                    pieces.send_collection(&self.scratch.restoration, (*id, name), (to_database, name))
+                })
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Runs `read` with the names of a database's collections, while that database is unlocked.
+    fn with_collections<T>(
+        &self,
+        database: DatabaseId,
+        live: &Engine,
+        read: impl FnOnce(&[String]) -> Result<T>,
+    ) -> Result<T> {
+        let restored = &self.scratch.restoration;
+        restored.unlock(database, live)?;
+        let all = restored.engine().catalogs().list_collections(database)?;
+        let names = all.into_iter().map(|collection| collection.name);
+        let result = read(&Vec::from_iter(names.filter(|name| !name.starts_with(TEMPORARY_PREFIX))))?;
+        restored.lock(database)?;
+        Ok(result)
     }
 }

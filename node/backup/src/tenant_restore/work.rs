@@ -8,27 +8,29 @@ use std::time::Duration;
 use coffer_archive::{ArchiveError, Target};
 use coffer_commands::tenants::await_opening;
 use coffer_keyring::TenantId;
-use coffer_keys::tenants::{claim_names, drop_databases, mark_removed, no_tenant, require_encryption, store};
+use coffer_keys::tenants::copies::is_copy;
+use coffer_keys::tenants::{drop_databases, mark_removed, no_tenant, require_encryption, store};
 use coffer_proto::internal::v1::{TenantRecord, TenantRestoreJob};
 use coffer_proto::v1::{RestoreTenantRequest, TenantRestore};
 use coffer_replica::{Deadline, PausePoint, ServiceError, Serving};
+use coffer_storage::SystemKind;
 use coffer_storage::sequencer::{LAST_SWITCH, Switch};
-use coffer_storage::{SystemKind, TEMPORARY_PREFIX};
-use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout_at};
 
+use super::beside::{self, NewCopies};
 use super::read::PastState;
 use super::{check_state, queue};
 use crate::backups::{Backups, lock};
 use crate::error::{Result, refuse};
 use crate::record::{self, RAFT_LIMIT, open_chains, short};
-use crate::staging::{ENTRY_LIMIT, Staging};
+use crate::scratch::ScratchHost;
+use crate::staging::{ENTRY_LIMIT, PieceSender, Staging};
 use crate::worker::in_background;
 
-/// The pause after the outcome of a restore could not be recorded.
+/// The pause after the outcome of a restore, or the drop of a copy, could not be recorded.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// One attempt of a job.
+/// One leader's attempt at a queued restore.
 struct Attempt<'a> {
     backups: &'a Arc<Backups>,
     serving: &'a Arc<Serving>,
@@ -38,20 +40,27 @@ struct Attempt<'a> {
     request: RestoreTenantRequest,
     restore: TenantRestore,
     staging: Staging,
+    copies: NewCopies,
 }
 
+/// Carries out the queued restores one at a time. Between them, it frees the names of copies that were dropped.
 pub(crate) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> Infallible {
     let mut changes = serving.engine.system().changes();
     loop {
         changes.mark_unchanged();
+        let forgotten = Box::pin(beside::forget_dropped(serving)).await;
         let jobs = queue::read(serving).map(|(jobs, _)| jobs).unwrap_or_default();
-        let Some(job) = jobs.into_iter().find(queue::is_unfinished) else {
-            // The sender lives as long as this future.
-            drop(changes.changed().await);
-            continue;
+        let step = match jobs.into_iter().find(queue::is_unfinished) {
+            Some(job) => Box::pin(Attempt::new(backups, serving, term, job).run()).await,
+            None if forgotten.is_err() => forgotten,
+            None => {
+                // The sender lives as long as this future.
+                drop(changes.changed().await);
+                continue;
+            }
         };
-        if let Err(error) = Box::pin(Attempt::new(backups, serving, term, job).run()).await {
-            tracing::debug!(%error, "can't complete the restore of a tenant now");
+        if let Err(error) = step {
+            tracing::debug!(%error, "work on the restores of tenants failed and will be retried");
             sleep(RETRY).await;
         }
     }
@@ -63,7 +72,7 @@ impl<'a> Attempt<'a> {
         let request = restore.request.clone().unwrap_or_default();
         let mut staging = Staging::new(backups.clone(), serving.clone(), term);
         staging.keeps_expiry = !request.without_expiry;
-        staging.is_of_whole_tenant = true;
+        staging.whole_tenant = Some(TenantId(job.tenant_id));
         Self {
             backups,
             serving,
@@ -73,22 +82,28 @@ impl<'a> Attempt<'a> {
             request,
             restore,
             staging,
+            copies: NewCopies::default(),
         }
     }
 
-    /// Fails only if it can't record an outcome. The job is then tried again.
+    /// Carries out the restore, and records its outcome. Fails only if the outcome can't be recorded, and the job is then tried again.
     async fn run(mut self) -> Result<()> {
         let mut failure = None;
-        if self.switched_at().await?.is_none() {
+        if self.applied_switch().await?.is_none() {
             failure = self.restore().await.err();
         }
-        match self.switched_at().await? {
+        match self.applied_switch().await? {
             Some(index) => self.restore.replaced_index = if self.is_in_place() { index } else { 0 },
             None => {
                 self.restore.failure = short(
                     &failure.map_or_else(|| "it has changed nothing".to_owned(), |error| error.to_string()),
                 );
                 self.staging.discard().await;
+                if let Ok(tenant) = self.tenant()
+                    && let Err(error) = self.copies.discard(self.serving, &tenant).await
+                {
+                    tracing::warn!(tenant = tenant.name, %error, "a failed restore has left empty databases");
+                }
             }
         }
         self.end_return().await?;
@@ -107,10 +122,10 @@ impl<'a> Attempt<'a> {
         self.request.suffix.is_empty()
     }
 
-    /// If the last entry of this job was applied: a log index of the state that it has replaced.
-    async fn switched_at(&self) -> Result<Option<u64>> {
+    /// The [undo index](Switch::undo_index) of this job's switch; `None` if the switch was not applied.
+    async fn applied_switch(&self) -> Result<Option<u64>> {
         record::latest(self.serving).await?;
-        // What has failed for a lost election is no failure of the job.
+        // A step that has failed because of a lost election must not be recorded as a failure of the job.
         if self.serving.term() != self.term {
             return Err(refuse("the leader changed"));
         }
@@ -123,7 +138,7 @@ impl<'a> Attempt<'a> {
         Ok(records.with_id(self.tenant_id).ok_or_else(|| ServiceError::from(no_tenant()))?.0.clone())
     }
 
-    /// Stops the work once the tenant is being removed or erased.
+    /// Fails once the tenant is being removed, or its erasure was ordered.
     fn check_wanted(&self, name: &str) -> Result<()> {
         match store::read(self.serving)?
             .named(name)
@@ -134,60 +149,91 @@ impl<'a> Attempt<'a> {
         }
     }
 
+    /// Whether the restore replaces data that an undo would have to bring back.
+    fn replaces_data(&self, tenant: &TenantRecord) -> bool {
+        self.is_in_place() && !tenant.is_removed && !tenant.is_returning
+    }
+
     async fn restore(&mut self) -> Result<()> {
         let tenant = self.tenant()?;
         check_state(&tenant, self.serving.now_ms())?;
-        self.ship_log(&tenant).await?;
+        if self.replaces_data(&tenant) {
+            // The switch needs this too, but a restore that can't be undone should fail before the copy.
+            self.back_up_present_state().await?;
+        } else {
+            self.ship_target().await?;
+        }
         let tenant = self.bring_back(tenant).await?;
-        let _waiver = self.serving.engine.tenants().waive_quota(TenantId(tenant.id));
-        // The receiver goes with this future, which ends the threads.
-        let (send, mut pieces) = mpsc::channel(2);
-        let backups = self.backups.clone();
-        let serving = self.serving.clone();
-        let own = tenant.clone();
-        let watched = send.clone();
-        let target = self.target;
-        let suffix = self.request.suffix.clone();
-        let past = in_background(move || {
-            PastState::read(&backups, &serving, &own, (target, &suffix), || watched.is_closed())
-        })
-        .await?;
-        let names = Vec::from_iter(past.databases.iter().map(|(_, name)| name.clone()));
-        self.restore.databases = names.len() as u32;
-        self.restore.log_index = past.log_index;
-        let live = self.serving.engine.clone();
-        let sender = tokio::spawn(in_background(move || past.send(&live, &send)));
-        if !self.is_in_place() {
-            self.claim(&tenant, &names).await?;
-        }
-        while let Some(piece) = pieces.recv().await {
+        if let Err(error) = self.stage(&tenant).await {
+            // An erasure cancels the copy, and is the better explanation then.
             self.check_wanted(&tenant.name)?;
-            self.staging.add(piece).await?;
-            self.serving.reach(PausePoint::RestorePieceStaged).await;
-            self.restore.collections = self.staging.collections.len() as u64;
-            self.restore.documents = self.staging.documents;
-            *lock(&self.backups.leading.tenant_restore) = Some(self.restore.clone());
+            return Err(error);
         }
-        sender.await.map_err(|_| ArchiveError::Cancelled)??;
         // The next leader reports these numbers if it finds the switch done.
         self.save().await?;
         self.switch(&tenant).await
     }
 
-    /// Makes the latest state restorable: it may be the target, or be replaced.
-    async fn ship_log(&self, tenant: &TenantRecord) -> Result<()> {
-        let is_shipping = open_chains(&record::read(&self.serving.engine)?).any(|(_, open)| open.backups > 0);
-        let replaces_data = self.is_in_place() && !tenant.is_removed && !tenant.is_returning;
-        if !is_shipping && replaces_data {
-            let why = "backups are paused, or the first is not complete, so the present state would be lost: resume them, or restore beside it";
-            return Err(refuse(why));
-        } else if is_shipping
-            && let Err(error) = self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await
-            && (replaces_data || self.target == Target::Latest)
-        {
-            return Err(error);
+    /// Copies the tenant's past state into staged collections.
+    async fn stage(&mut self, tenant: &TenantRecord) -> Result<()> {
+        let cancel = self.backups.member.draining().child_token();
+        // Ends the threads, and so deletes the scratch directory, if this future fails or is dropped.
+        let _cancel_on_return = cancel.clone().drop_guard();
+        let host = ScratchHost::new(self.backups, self.serving, cancel.clone());
+        let backups = self.backups.clone();
+        let record = tenant.clone();
+        let target = self.target;
+        let suffix = self.request.suffix.clone();
+        let past = in_background(move || PastState::read(&backups, &host, &record, target, &suffix)).await?;
+        let names = Vec::from_iter(past.databases.iter().map(|(_, name)| name.clone()));
+        self.restore.databases = names.len() as u32;
+        self.restore.log_index = past.log_index;
+        let (sender, mut pieces) = PieceSender::channel(cancel);
+        let live = self.serving.engine.clone();
+        let sent = tokio::spawn(in_background(move || past.send(&live, &sender)));
+        if !self.is_in_place() {
+            self.copies.create((self.backups, self.serving), &self.staging, tenant, &names).await?;
         }
-        Ok(())
+        while let Some(piece) = pieces.recv().await {
+            self.check_wanted(&tenant.name)?;
+            self.staging.add(piece).await?;
+            self.restore.collections = self.staging.collections.len() as u64;
+            self.restore.documents = self.staging.documents;
+            *lock(&self.backups.leading.tenant_restore) = Some(self.restore.clone());
+        }
+        sent.await.map_err(|_| ArchiveError::Cancelled)?
+    }
+
+    /// The chains that have a backup and get the log. Only these can restore the present state.
+    fn current_chains(&self) -> Result<Vec<u64>> {
+        let record = record::read(&self.serving.engine)?;
+        Ok(open_chains(&record).filter(|(_, open)| open.backups > 0).map(|(chain, _)| chain.id).collect())
+    }
+
+    /// Ships the log, because the target may be later than the last shipment. Only the latest state can't do without that.
+    async fn ship_target(&self) -> Result<()> {
+        if self.current_chains()?.is_empty() {
+            return Ok(());
+        }
+        match self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await {
+            Err(error) if self.target == Target::Latest => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Ships all acknowledged writes, and returns a log index at which the backups can restore them.
+    async fn back_up_present_state(&self) -> Result<u64> {
+        let before = self.current_chains()?;
+        if !before.is_empty() {
+            let shipped = self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await;
+            // A closed chain never reopens, so one that is open before and after the shipment has received the shipment.
+            if self.current_chains()?.iter().any(|chain| before.contains(chain)) {
+                return Ok(shipped?.index);
+            }
+        }
+        Err(refuse(
+            "backups are paused, or the first is not complete, so the present state would be lost: resume them, or restore beside it",
+        ))
     }
 
     /// Gives a removed tenant its key and its names again. Its requests stay refused until its data is back.
@@ -206,7 +252,7 @@ impl<'a> Attempt<'a> {
         Ok(store::edit(self.serving, &tenant, revive).await?.0)
     }
 
-    /// Lets a tenant that was brought back serve. After a failure it is a removed one again.
+    /// Lets a tenant that was brought back serve requests. If the restore has failed, removes that tenant again.
     async fn end_return(&self) -> Result<()> {
         let Some(tenant) = self.tenant().ok().filter(|tenant| tenant.is_returning) else { return Ok(()) };
         let has_failed = !self.restore.failure.is_empty();
@@ -225,52 +271,44 @@ impl<'a> Attempt<'a> {
         Ok(store::edit(self.serving, &tenant, end).await.map(drop)?)
     }
 
-    /// Makes the names beside the present ones the tenant's, so that the copies are under its key.
-    async fn claim(&self, tenant: &TenantRecord, names: &[String]) -> Result<()> {
-        claim_names(self.serving, tenant, names).await?;
-        for name in names {
-            await_opening(&self.backups.commands, name, &Deadline::after(ENTRY_LIMIT)).await?;
-            let Some(id) = self.serving.engine.databases().id(name) else { continue };
-            if self
-                .serving
-                .engine
-                .catalogs()
-                .list_collections(id)?
-                .iter()
-                .any(|one| !one.name.starts_with(TEMPORARY_PREFIX))
-            {
-                return Err(refuse(format!(
-                    "the database {name} exists: choose another suffix, or drop it first"
-                )));
-            }
-        }
-        Ok(())
-    }
-
+    /// Gives the staged collections their names, by one log entry for all databases.
     async fn switch(&self, tenant: &TenantRecord) -> Result<()> {
         let mut staged = BTreeMap::<_, Vec<_>>::new();
-        for one in &self.staging.collections {
-            staged.entry(one.database).or_default().push((one.temporary_name.clone(), one.name.clone()));
+        for collection in &self.staging.collections {
+            let names = (collection.temporary_name.clone(), collection.name.clone());
+            staged.entry(collection.database).or_default().push(names);
         }
-        let present = || store::databases(self.serving, tenant).into_iter().filter(|_| self.is_in_place());
-        for (name, _) in present() {
+        let replaced = || {
+            let present = store::databases(self.serving, tenant).into_iter();
+            present.filter(|(_, id)| self.is_in_place() && !is_copy(tenant, *id))
+        };
+        for (name, _) in replaced() {
             await_opening(&self.backups.commands, &name, &Deadline::after(ENTRY_LIMIT)).await?;
+        }
+        if self.replaces_data(tenant) {
+            // The staged collections are shipped now, so that the tenant's writes wait only for a short shipment below.
+            self.back_up_present_state().await?;
         }
         let deadline = Deadline::after(RAFT_LIMIT);
         let turn = timeout_at(deadline.at(), self.backups.commands.new_databases.lock()).await;
         let _no_new_databases =
             turn.map_err(|_| ServiceError::Deadline("another new database was entered in the log"))?;
-        self.check_wanted(&tenant.name)?;
         // Databases that are newer than the restored state become empty.
-        for (_, id) in present() {
+        for (_, id) in replaced() {
             staged.entry(id).or_default();
         }
-        let switch = Switch { id: self.restore.id, term: self.term, staged, replaces: self.is_in_place() };
-        self.serving.switch(&switch, &deadline).await?;
+        let paused =
+            self.serving.pause_writes(staged.keys().copied().collect(), self.term, &deadline).await?;
+        // No write can come between this shipment and the switch, so an undo loses none, even if backups stop right afterwards.
+        let undo_index = if self.replaces_data(tenant) { self.back_up_present_state().await? } else { 0 };
+        self.check_wanted(&tenant.name)?;
+        let replaces = self.is_in_place();
+        paused.switch(Switch { id: self.restore.id, term: self.term, staged, replaces, undo_index }).await?;
         self.serving.reach(PausePoint::RestoreSwitched).await;
         Ok(())
     }
 
+    /// Stores the progress or the outcome in the queue.
     async fn save(&self) -> Result<()> {
         let replace = |jobs: &mut Vec<TenantRestoreJob>| {
             let own = jobs

@@ -1,4 +1,4 @@
-//! What every member does, since each can be the next leader or worker.
+//! The work on backups that every member does, because any member can become the leader or be given a job.
 
 mod pace;
 mod rehearse;
@@ -22,22 +22,23 @@ use crate::backups::{BackupLimits, Backups, lock};
 use crate::error::blocking;
 use crate::record::{self, open_chains};
 
-/// When a key that KMS did not unwrap is asked for again.
+/// The pause before KMS is asked again for a chain's key that it did not unwrap.
 const KEY_RETRY: Duration = Duration::from_secs(10);
 
-/// Holds the log of a member that starts, until a leader says how far it is shipped. Call it before the first purge.
+/// Keeps a starting member from purging its log until a leader reports how far the log is shipped. Call this before the first purge.
 pub fn hold_log(engine: &Engine, limits: &BackupLimits) {
     engine.log_archive().hold(record::read(engine).ok().and_then(|record| hold(&record, 0, limits)));
 }
 
+/// The part of the log that open chains still need; `None` if no chain is open.
 fn hold(record: &BackupRecord, shipped_index: u64, limits: &BackupLimits) -> Option<LogHold> {
     let start = open_chains(record).map(|(_, open)| open.log_after).min()?;
     Some(LogHold { from: start.max(shipped_index) + 1, max_bytes: limits.hold_log })
 }
 
-/// Holds the log, and runs the job that the record gives to this member.
+/// Follows the record of the backups: keeps the unshipped log from being purged, and runs the job that is assigned to this member.
 pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
-    let own = backups.member.identity().member_id.0;
+    let own_id = backups.member.identity().member_id.0;
     let mut changes = serving.engine.system().changes();
     let mut shipped = backups.shipped_index.subscribe();
     let mut running: Option<((u64, u32), DropGuard)> = None;
@@ -46,8 +47,9 @@ pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> In
         let shipped_index = *shipped.borrow_and_update();
         if let Ok(record) = record::read(&serving.engine) {
             serving.engine.log_archive().hold(hold(&record, shipped_index, &backups.limits));
-            let job = record.job.clone().filter(|job| job.member_id == own);
-            if running.as_ref().map(|(which, _)| *which) != job.as_ref().map(|job| (job.id, job.attempt)) {
+            let job = record.job.clone().filter(|job| job.member_id == own_id);
+            if running.as_ref().map(|(attempt, _)| *attempt) != job.as_ref().map(|job| (job.id, job.attempt))
+            {
                 running = job.map(|job| ((job.id, job.attempt), start(backups, serving, record, job)));
             }
         }
@@ -59,7 +61,7 @@ pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> In
     }
 }
 
-/// Runs a job until the guard is dropped. Its outcome waits in the report for any leader to ask.
+/// Runs a job until the returned guard is dropped. The outcome stays in this member's report, where any leader can ask for it.
 fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, job: JobRecord) -> DropGuard {
     let cancel = backups.member.draining().child_token();
     *lock(&backups.report) = ReportBackupResponse { job: job.id, attempt: job.attempt, ..Default::default() };
@@ -93,7 +95,7 @@ fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, j
     cancel.drop_guard()
 }
 
-/// Keeps the keys of the open chains in memory, and no others.
+/// Keeps the keys of the open chains in memory, so that a new leader needs no KMS to ship the log. Forgets the keys of closed chains.
 pub(crate) async fn keep_keys(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
     let mut changes = serving.engine.system().changes();
     loop {
@@ -106,7 +108,7 @@ pub(crate) async fn keep_keys(backups: &Arc<Backups>, serving: &Serving) -> Infa
             missing.retain(|id| !chains.contains_key(id));
         }
         let backups = backups.clone();
-        // The newest first: an older one may be under a key that is gone.
+        // The newest chain comes first, because an older chain may be under a customer key that is gone.
         let open = move || missing.iter().rev().try_for_each(|id| backups.chain(&record, *id).map(drop));
         match blocking(open).await {
             Ok(()) => drop(changes.changed().await),

@@ -10,61 +10,65 @@ use tokio_util::sync::CancellationToken;
 use crate::backups::{Backups, lock};
 use crate::error::{Result, blocking};
 
-/// Bytes between two looks at the clock and the log.
+/// A job checks its speed and the member's load after each *step* of this many bytes.
 const STEP_BYTES: u64 = 1 << 20;
 
 /// Committed entries that a member may have left to apply before its job pauses.
 const MAX_LAG: u64 = 5000;
 
-/// The longest sleep, after which a job looks whether it was cancelled.
-const NAP: Duration = Duration::from_millis(100);
+/// The longest sleep before a job checks whether it was cancelled.
+const MAX_SLEEP: Duration = Duration::from_millis(100);
 
-/// A job that had to wait for a processor pauses for so many times as long: its low priority alone still costs the
-/// writes of a saturated member a sixth of their rate.
+/// A job that had to wait for a processor pauses for this many times as long as it has waited. With only its low priority, a job still
+/// costs the writes of a saturated member a sixth of their rate.
 const YIELD_FACTOR: u32 = 16;
 
-/// The longest such pause for a step, so that backups end on a member that is always busy.
+/// The longest pause of one step for busy processors, so that a backup also finishes on a member that is always busy.
 const MAX_YIELD: Duration = Duration::from_millis(80);
 
-/// A job's view of its member.
+/// Limits the speed of one job, and gives the job access to its member.
 pub(super) struct Pace {
     pub(super) backups: Arc<Backups>,
     pub(super) serving: Arc<Serving>,
     pub(super) cancel: CancellationToken,
-    step: (Instant, u64),
+    step_began: Instant,
+    step_bytes: u64,
     /// [`time_runnable`] at the end of the last step.
     runnable: Duration,
 }
 
 impl Pace {
     pub(super) fn new(backups: Arc<Backups>, serving: Arc<Serving>, cancel: CancellationToken) -> Self {
-        Self { backups, serving, cancel, step: (Instant::now(), 0), runnable: Duration::ZERO }
+        Self { backups, serving, cancel, step_began: Instant::now(), step_bytes: 0, runnable: Duration::ZERO }
     }
 
     /// Counts bytes that were read, and waits while the job is too fast, the processors are busy, or the member lags.
     pub(super) fn count(&mut self, bytes: usize) -> Result<()> {
-        self.step.1 += bytes as u64;
-        let (began, bytes) = self.step;
+        self.step_bytes += bytes as u64;
+        let bytes = self.step_bytes;
         if bytes < STEP_BYTES {
             return Ok(());
         }
         lock(&self.backups.report).read_bytes += bytes;
-        let due = began + Duration::from_secs_f64(bytes as f64 / self.backups.limits.bandwidth as f64);
+        let due =
+            self.step_began + Duration::from_secs_f64(bytes as f64 / self.backups.limits.bandwidth as f64);
         let contended = time_runnable().saturating_sub(self.runnable);
         self.runnable += contended;
         self.wait(due.max(Instant::now() + (contended * YIELD_FACTOR).min(MAX_YIELD)))?;
         while self.lags() {
-            self.wait(Instant::now() + NAP)?;
+            self.wait(Instant::now() + MAX_SLEEP)?;
         }
-        self.step = (Instant::now(), 0);
+        self.step_began = Instant::now();
+        self.step_bytes = 0;
         Ok(())
     }
 
+    /// Sleeps until `until`, and fails as soon as the job is cancelled.
     #[expect(clippy::disallowed_methods, reason = "it waits for a time, on a thread of its own")]
     pub(super) fn wait(&self, until: Instant) -> Result<()> {
         while !self.cancel.is_cancelled() {
             match until.checked_duration_since(Instant::now()) {
-                Some(left) => std::thread::sleep(left.min(NAP)),
+                Some(left) => std::thread::sleep(left.min(MAX_SLEEP)),
                 None => return Ok(()),
             }
         }
@@ -84,7 +88,7 @@ fn time_runnable() -> Duration {
     Duration::from_nanos(stats.split(' ').nth(1).and_then(|nanos| nanos.parse().ok()).unwrap_or(0))
 }
 
-/// Runs `work` on a thread of low priority. The thread is new, because an unprivileged one can't get its priority back.
+/// Runs `work` on a thread of low priority. The thread is new, because an unprivileged thread can't raise its priority again.
 pub(crate) async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

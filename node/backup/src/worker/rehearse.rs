@@ -1,9 +1,10 @@
 //! Tests the newest backup: restores it with its log, and compares the result with this member's own data.
 //!
-//! Each database is hashed here first, and then replayed up to the last write that its hash includes. So the test needs no
+//! Each live database is hashed first, and then replayed up to the last write that its hash includes. So the test needs no
 //! view of all databases at once, and room only for the largest.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_archive::{ArchiveError, Catalog, Chain, Target};
@@ -12,20 +13,20 @@ use coffer_proto::internal::v1::BackupRecord;
 use coffer_storage::{Cancel, DatabaseSummary, Engine, StateHash, StorageError};
 
 use super::pace::{Pace, in_background};
-use crate::error::{BackupError, Result};
+use crate::error::{BackupError, Result, blocking};
 use crate::replay::replay;
-use crate::scratch::Scratch;
+use crate::scratch::{Scratch, ScratchHost};
 
 /// Small databases are restored together up to this size, since each group reads the log again.
 const GROUP_BYTES: u64 = 1 << 30;
 
-/// Groups are larger if there would be more than this, as far as a quarter of the free disk space allows.
+/// Groups are made larger than [`GROUP_BYTES`] if there would be more than this many, as far as a quarter of the free disk space allows.
 const MAX_GROUPS: u64 = 16;
 
 /// How long the log may take to be shipped and listed.
 const SHIPPING: Duration = Duration::from_secs(60);
 
-/// The pause between two looks at that.
+/// The pause between two checks of how far the log is shipped.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A test that has found nothing wrong.
@@ -35,19 +36,32 @@ pub(super) struct PassedTest {
     pub(super) untested_databases: u64,
 }
 
-pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<PassedTest> {
-    let hashing = Cancel::default();
-    let cancel = pace.cancel.clone();
-    let stop = hashing.clone();
-    let work = in_background(move || {
-        let mut tested = None;
-        let mut locked = BTreeSet::new();
-        let space = pace.serving.engine.databases().space();
+/// A group of databases in which a test has found nothing wrong.
+struct TestedGroup {
+    chain: Chain,
+    backup: u64,
+    /// The databases whose tenants are locked, so that their documents could not be compared.
+    locked: BTreeSet<DatabaseId>,
+}
+
+/// Tests the newest backup, and marks it as tested in its store. Leaves out the tenants whose erasure was ordered.
+pub(super) async fn rehearse(pace: Pace, record: BackupRecord) -> Result<PassedTest> {
+    let record = Arc::new(record);
+    let live = pace.serving.engine.clone();
+    let groups = blocking(move || {
+        let space = live.databases().space();
         let room = space.free().saturating_sub(space.reserve());
-        for group in groups(pace.serving.engine.catalogs().list_databases()?, room) {
-            tested = Some(test(&mut pace, &record, &group, &hashing, &mut locked)?);
-        }
-        let (chain, backup) = tested.expect("there is at least one group");
+        Ok(groups(live.catalogs().list_databases()?, room))
+    });
+    let mut tested = None;
+    let mut locked = BTreeSet::new();
+    for group in groups.await? {
+        let passed = test_group(&pace, &record, &group).await?;
+        locked.extend(passed.locked);
+        tested = Some((passed.chain.until(pace.cancel.clone()), passed.backup));
+    }
+    let (chain, backup) = tested.expect("there is at least one group");
+    in_background(move || {
         for names in chain.place().tenant_wraps()?.values() {
             names.last().map(|newest| chain.tenant_wrap(newest)).transpose()?;
         }
@@ -56,13 +70,33 @@ pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<Pas
         }
         chain.place().mark_tested(backup)?;
         Ok(PassedTest { backup, untested_databases: locked.len() as u64 })
-    });
-    let result = cancel.run_until_cancelled(work).await;
-    stop.cancel();
-    result.ok_or(ArchiveError::Cancelled)?
+    })
+    .await
 }
 
-/// At least one, so that the admin database is tested.
+/// Tests one group. If an erasure cancels the test, the test starts over without the databases of that tenant.
+async fn test_group(job: &Pace, record: &Arc<BackupRecord>, group: &[DatabaseId]) -> Result<TestedGroup> {
+    while !job.cancel.is_cancelled() {
+        let cancel = job.cancel.child_token();
+        let hashing = Cancel::default();
+        let work = in_background({
+            let pace = Pace::new(job.backups.clone(), job.serving.clone(), cancel.clone());
+            let record = record.clone();
+            let group = group.to_vec();
+            let hashing = hashing.clone();
+            move || restore_and_compare(pace, &record, &group, &hashing)
+        });
+        let result = cancel.run_until_cancelled(work).await;
+        hashing.cancel();
+        if let Some(result) = result.filter(|_| !cancel.is_cancelled()) {
+            return result;
+        }
+    }
+    Err(ArchiveError::Cancelled.into())
+}
+
+/// Divides the databases into groups that are restored together, given `room` bytes of free disk space. There is at least one group, so
+/// that the admin database is always tested.
 fn groups(databases: Vec<DatabaseSummary>, room: u64) -> Vec<Vec<DatabaseId>> {
     let total: u64 = databases.iter().map(|database| database.size_on_disk).sum();
     let limit = (total / MAX_GROUPS).min(room / 4).max(GROUP_BYTES);
@@ -81,37 +115,45 @@ fn groups(databases: Vec<DatabaseSummary>, room: u64) -> Vec<Vec<DatabaseId>> {
     groups
 }
 
-/// Adds the databases that can't be decrypted to `locked`.
-fn test(
-    pace: &mut Pace,
+/// Restores the databases of `group` into a scratch directory, and compares them with this member's. Blocks.
+fn restore_and_compare(
+    mut pace: Pace,
     record: &BackupRecord,
     group: &[DatabaseId],
     hashing: &Cancel,
-    locked: &mut BTreeSet<DatabaseId>,
-) -> Result<(Chain, u64)> {
+) -> Result<TestedGroup> {
     let live = pace.serving.engine.clone();
+    let host = ScratchHost::new(&pace.backups, &pace.serving, pace.cancel.clone());
+    let scratch = Scratch::on_host(&live.databases().temporary_dir(), Some(&host))?;
+    let mut admitted = Vec::new();
+    for id in group {
+        if scratch.admit(*id, live.databases().tenant_of(*id))? {
+            admitted.push(*id);
+        }
+    }
+    let group = admitted.as_slice();
+    let mut locked = BTreeSet::new();
     let mut hashes = BTreeMap::<DatabaseId, StateHash>::new();
     for id in group {
         match live.integrity().state_hash(*id, None, hashing) {
             Err(StorageError::DatabaseNotFound(_)) => {}
-            Err(StorageError::Locked(_)) => note_locked(&live, *id, locked)?,
+            Err(StorageError::Locked(_)) => note_locked(&live, *id, &mut locked)?,
             hash => drop(hashes.insert(*id, hash?)),
         }
     }
-    // An entry is readable a moment before it counts as applied.
+    // An entry is readable a moment before its index is published, so a hash can be ahead of the published index.
     let index =
         hashes.values().map(|hash| hash.database_index).fold(live.databases().published_index(), u64::max);
-    let catalog = shipped_catalog(pace, record, index)?;
+    let catalog = shipped_catalog(&pace, record, index)?;
     let plan = catalog.plan(Target::Index(index))?;
     let chain = plan.chain.open(&pace.backups.cmks(record))?.until(pace.cancel.clone());
-    let scratch = Scratch::new(&live.databases().temporary_dir())?;
     // Loading a locked database needs no tenant key, and shows whether its objects and files are intact.
     let unhashed: BTreeSet<_> = group.iter().filter(|id| locked.contains(id)).collect();
     let wanted = |_: &_, id, index| {
         unhashed.contains(&id) || hashes.get(&id).is_some_and(|hash| index <= hash.database_index)
     };
     replay(&plan, &chain, &scratch.restoration, wanted, |bytes| {
-        scratch.check_room(live.databases().space().reserve()).and_then(|()| pace.count(bytes))
+        scratch.proceed().and_then(|()| pace.count(bytes))
     })?;
     let restoration = &scratch.restoration;
     group.iter().try_for_each(|id| restoration.check_intact(*id))?;
@@ -123,7 +165,7 @@ fn test(
         restoration.check_intact(*id)?;
         let is_equal = match restored.and_then(|hash| closed.map(|()| hash)) {
             Err(StorageError::Locked(_)) => {
-                note_locked(&live, *id, locked)?;
+                note_locked(&live, *id, &mut locked)?;
                 continue;
             }
             Err(StorageError::DatabaseNotFound(_)) => live.databases().name(*id).is_none(),
@@ -136,10 +178,11 @@ fn test(
             )));
         }
     }
-    Ok((chain, plan.backup.id))
+    Ok(TestedGroup { chain, backup: plan.backup.id, locked })
 }
 
-/// Only a missing key excuses a database. Anything else, such as damage, fails this attempt, and another member tries.
+/// Adds a database that doesn't open to `locked`, if the cause is a missing tenant key. Any other cause, such as damage, fails this
+/// attempt, and another member then tries the test.
 fn note_locked(live: &Engine, id: DatabaseId, locked: &mut BTreeSet<DatabaseId>) -> Result<()> {
     let Some(name) = live.databases().name(id) else { return Ok(()) };
     if live.tenants().refusal(&name).is_none() {
@@ -150,7 +193,7 @@ fn note_locked(live: &Engine, id: DatabaseId, locked: &mut BTreeSet<DatabaseId>)
     Ok(())
 }
 
-/// The catalog, once it lists the newest backup and its log up to `index`.
+/// Waits until the catalog of the stores lists the newest backup and its log up to `index`, and returns that catalog. Blocks.
 fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Catalog> {
     let backups = &pace.backups;
     let newest = record.newest.as_ref().map_or(0, |backup| backup.id);

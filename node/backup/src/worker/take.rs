@@ -2,10 +2,11 @@
 
 use coffer_archive::{ArchiveError, Chain, Manifest, ManifestHead, SnapshotWriter};
 use coffer_keys::tenants::store::is_gone;
-use coffer_proto::internal::v1::{BackupRecord, JobRecord, TenantRecord};
+use coffer_proto::internal::v1::{BackupRecord, DetachedCustomData, JobRecord, TenantRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_storage::{
-    ADMIN, Feature, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError, detach_stored_wrap,
+    ADMIN, Feature, Features, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError,
+    detach_stored_custom_data, detach_stored_wrap,
 };
 
 use super::pace::{Pace, in_background};
@@ -16,8 +17,9 @@ use crate::record::open_chains;
 /// because one tenant's damage must not stop the backups of all.
 const ATTEMPTS_WITHOUT_DAMAGE: u32 = 2;
 
+/// Stores the backup that `job` orders, and returns its description.
 pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -> Result<BackupInfo> {
-    // Raft pins it between two entries.
+    // Raft's snapshot is a view of all databases, pinned between two entries.
     let snapshot = pace.serving.raft.get_snapshot().await.ok().flatten();
     let Some(SnapshotSource::Pinned(view)) = snapshot.map(|snapshot| snapshot.snapshot) else {
         return Err(ArchiveError::Cancelled.into());
@@ -38,7 +40,8 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         time_ms,
         whole_index: last.index,
         whole_ms: time_ms,
-        // While a member is older, nothing newer is stored. A follower may never have heard of another one.
+        // The data has no feature beyond the version in force. That version comes from the log, because a follower may never have heard
+        // of the other followers' releases.
         feature: pace.serving.reported_features().version(),
         kept_until_ms: job.kept_until_ms,
         on_demand: job.on_demand,
@@ -51,11 +54,15 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         if ManifestHead::read(chain.place(), job.id)?.is_none() {
             let open = open_chains(&record).find(|(chain, open)| chain.id == job.chain && open.backups > 0);
             let previous = open.map(|(_, open)| Manifest::read(&chain, open.last_backup)).transpose()?;
+            let is_upgraded = pace.serving.engine.system().recorded_features().is_some_and(|recorded| {
+                recorded.min(Features::of(head.feature)).has(Feature::DetachedCustomData)
+            });
             let wraps = DetachedWraps {
                 chain: &chain,
                 takes_all: pace.serving.reported_features().has(Feature::TenantLifecycle)
                     || record.chains.iter().any(|chain| chain.id == job.chain && chain.has_detached_wraps),
                 taken: Vec::new(),
+                custom_data: is_upgraded.then(Vec::new),
             };
             match write(&mut pace, &view, SnapshotWriter::new(chain.clone(), job.id, previous), head, wraps) {
                 Ok(()) | Err(BackupError::Archive(ArchiveError::Exists(_))) => {}
@@ -70,14 +77,24 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
 /// The wraps of tenants' keys, which a backup leaves out of its admin database, so that they can be destroyed later.
 struct DetachedWraps<'a> {
     chain: &'a Chain,
-    /// Otherwise a member of release 0.2.0 may have to read the backup, and records that it has written keep their wraps.
+    /// Whether all wraps are left out. If not, a member of release 0.2.0 may have to read the backup, so the records that such a member has
+    /// written keep their wraps.
     takes_all: bool,
+    /// The records whose wraps were left out, each with its wrap and its revision.
     taken: Vec<(TenantRecord, u64)>,
+    /// Users' `customData`, which is left out for the same reason. `None` while release 0.3.0 may have to read the backup.
+    custom_data: Option<Vec<DetachedCustomData>>,
 }
 
 impl DetachedWraps<'_> {
-    /// What to store instead of a value of the admin database, if it has a wrap.
+    /// Takes the wrap out of a value of the admin database. Returns the rest of the value; `None` if the value is stored unchanged.
     fn take(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+        if let Some(taken) = &mut self.custom_data
+            && let Some((rest, detached)) = detach_stored_custom_data(key, value)
+        {
+            taken.push(detached);
+            return Some(rest);
+        }
         let found = detach_stored_wrap(key, value);
         let (rest, tenant, revision) =
             found.filter(|(_, tenant, _)| self.takes_all || tenant.is_wrap_detached)?;
@@ -86,8 +103,9 @@ impl DetachedWraps<'_> {
         Some(rest)
     }
 
-    /// Stores those that the chain lacks.
+    /// Stores the wraps that the chain lacks, as objects of their own.
     fn store(self, pace: &mut Pace) -> Result<()> {
+        self.chain.complete_custom_data(self.custom_data.unwrap_or_default())?;
         if self.taken.is_empty() {
             return Ok(());
         }

@@ -22,7 +22,7 @@ pub enum Why {
     Session,
     /// Its transaction has ended.
     Transaction,
-    /// Its database was dropped, locked, or replaced by a snapshot.
+    /// Its database was dropped, locked, restored, or replaced by a snapshot.
     Database,
 }
 
@@ -49,9 +49,9 @@ impl fmt::Display for Why {
             ),
             Self::Session => f.write_str("its session has ended"),
             Self::Transaction => f.write_str("its transaction has ended"),
-            Self::Database => {
-                f.write_str("its database was dropped or replaced by a snapshot, or its tenant was locked")
-            }
+            Self::Database => f.write_str(
+                "its database was dropped, restored or replaced by a snapshot, or its tenant was locked",
+            ),
         }
     }
 }

@@ -100,28 +100,3 @@ fn differences(before: &TenantRecord, after: &TenantRecord) -> impl Iterator<Ite
     .into_iter()
     .filter_map(|(differs, detail)| differs.then_some(detail))
 }
-
-/// Gives a tenant these names too, unless its patterns cover them. No database may have one of the added names yet.
-///
-/// # Errors
-/// This member doesn't lead; or a name is invalid or taken, or is one too many.
-pub async fn claim_names(
-    serving: &Serving,
-    tenant: &TenantRecord,
-    names: &[String],
-) -> Result<(), ServiceError> {
-    let claim = |tenant: &mut TenantRecord| {
-        check::present(tenant)?;
-        let added = Vec::from_iter(
-            names.iter().filter(|name| !coffer_storage::TenantRecords::covers(tenant, name)).cloned(),
-        );
-        if let Some(taken) = added.iter().find(|name| serving.engine.databases().id(name).is_some()) {
-            return Err(
-                Refusal::not_now(format!("the database {taken} exists, and is not this tenant's")).into()
-            );
-        }
-        tenant.databases = check::patterns(&[tenant.databases.clone(), added].concat())?;
-        Ok(())
-    };
-    store::edit(serving, tenant, claim).await.map(drop)
-}

@@ -135,6 +135,7 @@ pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<(
     let Some((name, pattern)) = Rule::parse(&text).ok().and_then(|rule| rule.tenant_of(database)) else {
         return Ok(());
     };
+    super::copies::release_for_sign_up(serving, database).await?;
     if store::read(serving)?.owner(database).is_some() {
         return Ok(());
     }

@@ -55,13 +55,21 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
         tenants,
         known_revision,
         databases_catching_up,
-        shredded_index: serving.engine.keys().shredded_records_index(),
+        shredded_index: shredded_index(keys, serving),
         usage: if request.with_usage { usage(keys, request.tenant_id) } else { HashMap::new() },
         usage_since_ms: *keys
             .tenants
             .started_ms
             .get_or_init(|| serving.now_ms() - keys.member.uptime().as_millis() as i64),
     }
+}
+
+/// The entry up to which this member has destroyed former keys; 0 while a scratch directory has data of a tenant that is being erased.
+fn shredded_index(keys: &Keys, serving: &Serving) -> u64 {
+    // The index is read first, so that the records include every erasure that the index covers.
+    let index = serving.engine.keys().shredded_records_index();
+    let is_clean = store::read(serving).is_ok_and(|records| !keys.scratch.has_erased_data(&records));
+    if is_clean { index } else { 0 }
 }
 
 /// What one tenant has used on this member; with the id 0, all tenants.
@@ -244,7 +252,8 @@ fn has_former_managed_key(serving: &Serving, tenant: &TenantRecord) -> bool {
     let is_shredded = |cleanup: &CleanupRecord| {
         cleanup.log_index != 0 && serving.engine.keys().shredded_records_index() >= cleanup.log_index
     };
-    store::progress(tenant).is_some_and(|progress| progress.has_managed_key && progress.members_ms == 0)
+    store::progress(tenant).is_some_and(|progress| progress.has_managed_key)
+        && store::awaits_members(tenant)
         && !tenant.cleanup.as_ref().is_some_and(is_shredded)
 }
 

@@ -30,7 +30,7 @@ pub enum PausePoint {
     ConversionPrepared,
     /// One database is converted to its tenant's key.
     DatabaseConverted,
-    /// A tenant's restore has written one more piece into its temporary collections.
+    /// The restore of a tenant or a database has written one more piece into its temporary collections.
     RestorePieceStaged,
     /// The record of a tenant's restore has the restore's progress or outcome.
     RestoreSaved,

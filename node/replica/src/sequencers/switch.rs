@@ -1,6 +1,7 @@
 //! The last step of a tenant's restore: borrows the sequencers of the tenant's databases, and proposes the one entry
 //! that switches all of them to their restored collections.
 
+use coffer_keyring::DatabaseId;
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::Command;
 use coffer_storage::StorageError;
@@ -17,35 +18,69 @@ use crate::serving::Serving;
 use crate::submission::{applied, sequenced};
 use crate::time::Deadline;
 
+/// The borrowed sequencers of some databases. All earlier writes to those databases are applied, and later writes wait until this is
+/// dropped or has [switched](Self::switch).
+pub struct PausedWrites<'a> {
+    serving: &'a Serving,
+    loans: Vec<Loan>,
+}
+
 impl Serving {
-    /// Proposes the entry that switches a tenant's databases to their restored collections, and waits until it is
-    /// applied. Writes to these databases wait meanwhile. `deadline` limits only the wait for earlier writes.
+    /// Pauses the writes to `databases` in `term`, and waits until Raft has answered their earlier proposals.
+    ///
+    /// `databases` must be in ascending order. Commits borrow sequencers in that order too, so the two can't deadlock.
+    ///
+    /// # Errors
+    /// The term has ended, or the earlier writes are not applied by `deadline`.
+    pub fn pause_writes<'a>(
+        &'a self,
+        databases: Vec<DatabaseId>,
+        term: u64,
+        deadline: &'a Deadline,
+    ) -> Boxed<'a, Result<PausedWrites<'a>, ServiceError>> {
+        assert!(databases.is_sorted(), "sequencers are borrowed in the order of their databases' ids");
+        let borrow = async move {
+            let mut loans = Vec::with_capacity(databases.len());
+            for database in databases {
+                match sequenced(self.sequencers.submit(database, Work::Lend(term), None)?).await? {
+                    Sequenced::Lent(loan) => loans.push(*loan),
+                    _ => unreachable!("a task lends or refuses"),
+                }
+            }
+            for loan in &loans {
+                loan.in_flight.closed().await;
+            }
+            Ok::<_, ServiceError>(PausedWrites { serving: self, loans })
+        };
+        Box::pin(async move {
+            let paused = timeout_at(deadline.at(), borrow).await;
+            paused.map_err(|_| ServiceError::Deadline("the earlier writes of the tenant were applied"))?
+        })
+    }
+}
+
+impl<'a> PausedWrites<'a> {
+    /// Proposes the entry that switches the paused databases to their restored collections, and waits until it is applied.
     ///
     /// # Errors
     /// After `OutcomeUnknown`, the next leader learns from the record
     /// [`LAST_SWITCH`](coffer_storage::sequencer::LAST_SWITCH) whether the switch took effect. After any other error,
     /// nothing has changed.
-    pub fn switch<'a>(
-        &'a self,
-        switch: &'a Switch,
-        deadline: &'a Deadline,
-    ) -> Boxed<'a, Result<(), ServiceError>> {
+    pub fn switch(self, switch: Switch) -> Boxed<'a, Result<(), ServiceError>> {
+        let Self { serving, mut loans } = self;
         Box::pin(async move {
-            let sequencers = &self.sequencers;
-            let lent = timeout_at(deadline.at(), self.borrow_sequencers(switch)).await;
-            let mut loans =
-                lent.map_err(|_| ServiceError::Deadline("the earlier writes of the tenant were applied"))??;
+            let sequencers = &serving.sequencers;
             let command = Command {
                 format: FORMAT,
-                feature: self.features().version(),
-                now_ms: self.engine.now_ms(),
+                feature: serving.features().version(),
+                now_ms: serving.engine.now_ms(),
                 seed: rand::random(),
-                skips_events: skips_events(self),
+                skips_events: skips_events(serving),
                 ..Command::default()
             };
             let sequence = || {
                 let mut borrowed = Vec::from_iter(loans.iter_mut().map(|loan| &mut loan.sequencer));
-                switch.sequence(self.engine.transactions(), &command, &mut borrowed)
+                switch.sequence(serving.engine.transactions(), &command, &mut borrowed)
             };
             let proposal = match sequencers.evaluate(Consumer::MEMBER, sequence).await {
                 Ok(Some(proposal)) => proposal,
@@ -59,21 +94,5 @@ impl Serving {
             drop(loans);
             applied(answer).await.map(drop)
         })
-    }
-
-    /// Borrows the sequencers of all databases of `switch`, and waits until Raft has answered all their earlier
-    /// proposals. It borrows in ascending order of ids, as commits do, so that the two can't deadlock.
-    async fn borrow_sequencers(&self, switch: &Switch) -> Result<Vec<Loan>, ServiceError> {
-        let mut loans = Vec::with_capacity(switch.staged.len());
-        for database in switch.staged.keys() {
-            match sequenced(self.sequencers.submit(*database, Work::Lend(switch.term), None)?).await? {
-                Sequenced::Lent(loan) => loans.push(*loan),
-                _ => unreachable!("a task lends or refuses"),
-            }
-        }
-        for loan in &loans {
-            loan.in_flight.closed().await;
-        }
-        Ok(loans)
     }
 }

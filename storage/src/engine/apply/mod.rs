@@ -26,7 +26,9 @@ use std::sync::Arc;
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
-use coffer_proto::internal::v1::{Command, CommandResult, Event, Events, Section, command::Action};
+use coffer_proto::internal::v1::{
+    Command, CommandResult, EntryKind, Event, Events, Section, command::Action,
+};
 use prost::Message;
 
 use self::{batch::Batch, committed::Content, section::from_section};
@@ -86,6 +88,7 @@ impl Applier {
     ) -> Result<(), StorageError> {
         let mut batch = Batch::new(&self.databases, &self.streams);
         let mut waiting = Vec::new();
+        let mut switched = Vec::new();
         let mut entries = entries.into_iter().peekable();
         let mut turn = None;
         while let Some((entry, caller)) = entries.next() {
@@ -111,6 +114,7 @@ impl Applier {
                     CommandResult::default()
                 }
                 Content::Command(command) => {
+                    switched.extend(switched_databases(&command).map(|database| (database, log_id.index)));
                     batch.dated(&log_id, &command, |batch| apply_command(batch, &log_id, &command))?
                 }
             };
@@ -118,6 +122,11 @@ impl Applier {
             // A group also ends at an entry after which somebody wants a read snapshot of exactly that index.
             if !joins_next || self.databases.is_awaited(log_id.index) {
                 batch.publish(log_id, membership)?;
+                for (database, index) in switched.drain(..) {
+                    // A closed database has no cursors.
+                    let slot = self.databases.map().get(database).ok();
+                    slot.and_then(|slot| slot.loaded()).inspect(|instance| instance.note_switch(index));
+                }
                 **progress = ApplyProgress::Published;
                 turn = None;
                 waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));
@@ -126,6 +135,19 @@ impl Applier {
         assert!(waiting.is_empty(), "every applied entry is published, and its caller gets the result");
         Ok(())
     }
+}
+
+/// The databases whose collections `command` replaces by restored ones. That switch is the only change of collections with a section
+/// for the admin database, which is its last.
+fn switched_databases(command: &Command) -> impl Iterator<Item = DatabaseId> {
+    let sections = match &command.action {
+        Some(Action::Effects(effects)) if effects.kind == i32::from(EntryKind::Catalog) => {
+            &effects.sections[..]
+        }
+        _ => &[],
+    };
+    let switched = sections.split_last().filter(|(last, _)| last.database_id == ADMIN.0);
+    switched.into_iter().flat_map(|(_, others)| others).map(|section| DatabaseId(section.database_id))
 }
 
 /// Stores a new membership in the admin database, unless that database already has this entry. Also records the

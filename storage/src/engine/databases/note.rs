@@ -14,7 +14,7 @@ use crate::{
         state::State,
     },
     error::StorageError,
-    instance::DatabaseInstance,
+    instance::{DatabaseInstance, Key},
 };
 
 /// Builds the note of an open database: its log position, and the statistics that are needed while it is closed. The
@@ -31,7 +31,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
     let state = State::written(instance.clone());
     let collections = collections_of(&state)?;
     let has_work = state.catalog().iter().any(|(_, collection)| collection.is_building())
-        || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX))
+        || state.with_prefix(&Key::collection(TEMPORARY_PREFIX)).next().transpose()?.is_some()
         || !overfull_collections(&state)?.is_empty();
     let events = EventLog::of(&state)?;
     let oldest = events.oldest()?.map(|(_, record)| record);

@@ -57,7 +57,9 @@ impl Evaluation<'_> {
     ) -> Result<usize, DocumentError> {
         let Some(events) = &mut self.events else { return Ok(0) };
         let event = event()?;
-        if !is_listed(&event.name) {
+        // Streams learn of a restored collection by the rename that publishes it.
+        let is_published = event.kind() == EventKind::Rename && is_listed(&event.to);
+        if !is_listed(&event.name) && !is_published {
             return Ok(0);
         }
         events.push(event);

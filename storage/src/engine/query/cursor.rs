@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, fmt, sync::Arc};
 
 use bytes::Bytes;
-use coffer_document::{Output, Variables};
+use coffer_document::{DocumentError, ErrorCode, Output, Variables};
 
 use super::{find_rows::FindRows, pipeline_rows::PipelineRows, set_aside::SetAside};
 use crate::engine::state::State;
@@ -20,6 +20,8 @@ pub struct Cursor {
     /// The instance that was read: the cursor ends with its database.
     pub(super) aside_of: Option<State>,
     rows: Rows,
+    /// The database's last switch to restored collections when the cursor was opened. A later switch ends the cursor.
+    known_switch: u64,
 }
 
 pub(super) enum Rows {
@@ -33,7 +35,17 @@ pub(super) enum Rows {
 
 impl Cursor {
     pub(super) fn new(applied_index: u64, rows: Rows) -> Self {
-        Self { applied_index, query_bytes: 0, output: None, aside: SetAside::default(), aside_of: None, rows }
+        let mut cursor = Self {
+            applied_index,
+            query_bytes: 0,
+            output: None,
+            aside: SetAside::default(),
+            aside_of: None,
+            rows,
+            known_switch: 0,
+        };
+        cursor.known_switch = cursor.database().map_or(0, |state| state.instance.last_switch());
+        cursor
     }
 
     /// A cursor without documents.
@@ -87,13 +99,13 @@ impl Cursor {
     /// Blocks. Nothing follows an error.
     ///
     /// # Errors
-    /// Errors of the request that occur while reading; the read was cancelled, the database was dropped, or the disk
-    /// fails.
+    /// Errors of the request that occur while reading; the read was cancelled, the database was dropped or restored,
+    /// or the disk fails.
     pub fn next_batch(&mut self, max_documents: usize, max_bytes: usize) -> Result<Vec<Bytes>, StorageError> {
         let mut batch =
             Batch { documents: Vec::new(), bytes: 0, max_documents: max_documents.max(1), max_bytes };
         // For a dropped database, the remaining rows would look like the complete result.
-        self.database().map_or(Ok(()), |state| state.instance.check_open())?;
+        self.check_database()?;
         if !self.aside.fill(&mut batch)? {
             return Ok(batch.documents);
         }
@@ -125,9 +137,20 @@ impl Cursor {
         self.aside.held_bytes() + rows
     }
 
-    /// Whether its database was dropped, or replaced by a snapshot: it then returns an error instead of rows.
+    /// Whether its database was dropped, restored, or replaced by a snapshot: it then returns an error instead of rows.
     pub fn is_gone(&self) -> bool {
-        self.database().is_some_and(|database| database.instance.check_open().is_err())
+        self.check_database().is_err()
+    }
+
+    fn check_database(&self) -> Result<(), StorageError> {
+        let Some(state) = self.database() else { return Ok(()) };
+        state.instance.check_open()?;
+        if state.instance.last_switch() > self.known_switch.max(state.index) {
+            let why =
+                "the database was restored to another moment while this cursor was open: retry the query";
+            return Err(DocumentError::new(ErrorCode::QueryPlanKilled, why).into());
+        }
+        Ok(())
     }
 
     fn database(&self) -> Option<&State> {

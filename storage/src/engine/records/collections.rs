@@ -21,6 +21,19 @@ pub const RESTORED_BUCKETS_PREFIX: &str = "$buckets.";
 /// Prefix of the temporary collections of `$out`, as in MongoDB. New leaders delete those left by earlier ones.
 pub const TEMPORARY_PREFIX: &str = "tmp.agg_out.";
 
+/// The name of a *staged* collection: a temporary collection that a restore fills in `term`. `unique` distinguishes it from others.
+///
+/// Commands refuse names with a `$`, so no user can read or change the collection. The prefix and the term are those of any temporary
+/// collection, so a later leader of any release drops the collection.
+pub fn staged_collection(term: u64, unique: u64) -> String {
+    format!("{TEMPORARY_PREFIX}{term}.$restore.{unique:016x}")
+}
+
+/// Whether `name` comes from [`staged_collection`].
+pub fn is_staged(name: &str) -> bool {
+    name.starts_with(TEMPORARY_PREFIX) && name.contains('$')
+}
+
 /// A collection in a list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CollectionSummary {
@@ -68,14 +81,14 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
     Ok(state.collections()?.into_iter().filter(|record| is_listed(&record.name)).map(summary).collect())
 }
 
-/// About how many bytes the documents and indexes of a database take, without its events and its temporary collections. Deleted
+/// About how many bytes the documents and indexes of a database take, without its events and the collections of a running restore. Deleted
 /// documents count until they are compacted.
 ///
 /// # Errors
 /// The disk fails.
 pub fn stored_bytes(state: &State) -> Result<u64, StorageError> {
     let mut bytes = 0;
-    for record in state.collections()?.iter().filter(|record| !record.name.starts_with(TEMPORARY_PREFIX)) {
+    for record in state.collections()?.iter().filter(|record| !is_staged(&record.name)) {
         let id = CollectionId(record.id);
         let catalog = state.catalog().collection(id);
         for prefix in catalog.entry_prefixes().chain([Key::documents(id), Key::sequence(id, &[])]) {
@@ -88,7 +101,7 @@ pub fn stored_bytes(state: &State) -> Result<u64, StorageError> {
 
 /// Whether users see a collection, and its events.
 pub fn is_listed(name: &str) -> bool {
-    !name.starts_with(RESTORED_BUCKETS_PREFIX)
+    !name.starts_with(RESTORED_BUCKETS_PREFIX) && !is_staged(name)
 }
 
 /// Unless it was `restored`, it is derived from the two ids, which are never reused and the same on every member.

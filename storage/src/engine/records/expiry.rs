@@ -3,6 +3,7 @@
 use coffer_document::IndexSpec;
 use coffer_proto::internal::v1::CollectionRecord;
 
+use super::collections::is_staged;
 use crate::{
     engine::state::State,
     error::StorageError,
@@ -19,7 +20,8 @@ pub fn expiries(state: &State) -> Result<Vec<(String, IndexSpec, i64)>, StorageE
     if state.catalog().iter().all(|(_, collection)| collection.ttl_indexes().next().is_none()) {
         return Ok(found);
     }
-    for record in state.collections()? {
+    // Documents of a restore expire only once the restore is complete, so that it publishes all that it has counted.
+    for record in state.collections()?.into_iter().filter(|record| !is_staged(&record.name)) {
         for spec in state.catalog().collection(CollectionId(record.id)).ttl_indexes() {
             found.extend(first_expiry(state, &record, &spec)?.map(|ms| (record.name.clone(), spec, ms)));
         }

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// The id of the [`SystemKind::Backup`] record that the last switch has written, by which a later leader knows of it. Its value is
-/// the switch's id, and its revision a log index at which the databases had their last state before the switch.
+/// the switch's id, and its revision is [`Switch::undo_index`].
 pub const LAST_SWITCH: &str = "tenant-switch";
 
 /// The last step of a tenant's restore.
@@ -40,6 +40,8 @@ pub struct Switch {
     pub staged: BTreeMap<DatabaseId, Vec<(String, String)>>,
     /// Whether the other collections of these databases are dropped. Otherwise there must be none.
     pub replaces: bool,
+    /// A log index at which the backups have the state that the switch replaces; 0 if the switch replaces no data.
+    pub undo_index: u64,
 }
 
 impl Switch {
@@ -92,9 +94,10 @@ impl Switch {
             sections.push(section);
         }
         let value = self.id.to_be_bytes().to_vec().into();
-        let record = SystemRecord { format: wire::FORMAT, revision: databases.published_index(), value };
+        let record = SystemRecord { format: wire::FORMAT, revision: self.undo_index, value };
         let mut changes = Changes::default();
         changes.put(Key::system(SystemKind::Backup.number(), LAST_SWITCH), record.encode_to_vec());
+        // Apply recognizes a switch by this last section, and ends the cursors of the other databases.
         sections.push(to_section(ADMIN, &changes, &BTreeMap::new(), None));
         let effects = Effects { sections, kind: EntryKind::Catalog.into(), cause: None };
         let entry = Command { action: Some(Action::Effects(Box::new(effects))), ..command.clone() };

@@ -1,0 +1,98 @@
+//! Tracks whose data is in this member's scratch directories, into which restores and tests of backups load databases.
+//!
+//! Invariant: a member reports no erasure as done while one of its scratch directories has data of that tenant.
+//!
+//! Before a database is loaded, it is checked for an erasure and registered, both under one lock. So either that check finds the erasure
+//! and the database is not loaded, or whoever acts on the erasure finds the database registered.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use coffer_keyring::{DatabaseId, TenantId};
+use coffer_proto::internal::v1::TenantRecord;
+use coffer_storage::TenantRecords;
+use parking_lot::Mutex;
+
+/// The scratch directories of a member.
+#[derive(Default)]
+pub struct ScratchDirectories(Mutex<Vec<Weak<ScratchContents>>>);
+
+/// The databases in one scratch directory. Drop this only after the directory is deleted.
+pub struct ScratchContents {
+    /// Each database with the tenant that the backups name as its owner. A database without one may have been converted since.
+    databases: Mutex<BTreeMap<DatabaseId, Option<TenantId>>>,
+    cancel_work: Box<dyn Fn() + Send + Sync>,
+}
+
+impl ScratchDirectories {
+    /// Registers a new scratch directory. `cancel_work` must end the work that uses the directory, and so delete the directory.
+    pub fn register(&self, cancel_work: impl Fn() + Send + Sync + 'static) -> Arc<ScratchContents> {
+        let contents =
+            Arc::new(ScratchContents { databases: Mutex::default(), cancel_work: Box::new(cancel_work) });
+        let mut directories = self.0.lock();
+        directories.retain(|known| known.strong_count() > 0);
+        directories.push(Arc::downgrade(&contents));
+        contents
+    }
+
+    /// Whether any scratch directory may have a database of `tenant`.
+    pub fn has_data_of(&self, tenant: &TenantRecord) -> bool {
+        self.all().iter().any(|contents| contents.has_data_of(tenant))
+    }
+
+    /// Cancels the work of each directory that has data of a tenant whose erasure was ordered.
+    pub fn cancel_for_erasures(&self, records: &TenantRecords) {
+        for contents in self.all().iter().filter(|contents| contents.has_erased_data(records)) {
+            (contents.cancel_work)();
+        }
+    }
+
+    /// Whether any directory has data of a tenant whose erasure was ordered.
+    pub(super) fn has_erased_data(&self, records: &TenantRecords) -> bool {
+        self.all().iter().any(|contents| contents.has_erased_data(records))
+    }
+
+    fn all(&self) -> Vec<Arc<ScratchContents>> {
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
+    }
+}
+
+impl ScratchContents {
+    /// Registers a database that is about to be loaded, and returns whether loading it is allowed. That is not the case if the erasure
+    /// of its tenant was ordered. `owner` is the database's tenant in the backups, and `read_records` reads the member's present records.
+    ///
+    /// # Errors
+    /// Those of `read_records`.
+    pub fn admit<E>(
+        &self,
+        database: DatabaseId,
+        owner: Option<TenantId>,
+        read_records: impl FnOnce() -> Result<Arc<TenantRecords>, E>,
+    ) -> Result<bool, E> {
+        let mut databases = self.databases.lock();
+        let records = read_records()?;
+        let is_erased = |tenant: &TenantRecord| {
+            owner == Some(TenantId(tenant.id)) || tenant.converted_databases.contains(&database.0)
+        };
+        if with_erasure(&records).any(is_erased) {
+            return Ok(false);
+        }
+        databases.insert(database, owner);
+        Ok(true)
+    }
+
+    fn has_data_of(&self, tenant: &TenantRecord) -> bool {
+        let databases = self.databases.lock();
+        databases.values().any(|owner| *owner == Some(TenantId(tenant.id)))
+            || tenant.converted_databases.iter().any(|id| databases.contains_key(&DatabaseId(*id)))
+    }
+
+    fn has_erased_data(&self, records: &TenantRecords) -> bool {
+        with_erasure(records).any(|tenant| self.has_data_of(tenant))
+    }
+}
+
+/// The tenants whose erasure was ordered, including those that were erased.
+fn with_erasure(records: &TenantRecords) -> impl Iterator<Item = &TenantRecord> {
+    records.all().map(|(tenant, _)| tenant).filter(|tenant| tenant.erasure.is_some())
+}

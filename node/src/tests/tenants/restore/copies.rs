@@ -1,0 +1,85 @@
+//! The copies that a restore puts beside a tenant's databases.
+
+use bson::doc;
+use coffer_client::Client;
+use coffer_document::ErrorCode;
+
+use super::{change_acme, large_documents, record, restore, start, try_restore};
+use crate::tests::tenants::{count, insert, ship_log};
+use crate::tests::{ReplicaSet, until};
+
+fn owner(set: &ReplicaSet, database: &str) -> Option<String> {
+    let records = set.member(1).serving().engine.system().tenants().unwrap();
+    records.owner(database).map(|tenant| tenant.name.clone())
+}
+
+async fn is_refused_for_quota(client: &Client, database: &str) -> bool {
+    let refused = client.database(database).collection("c").insert_one(doc! {}).await.err();
+    refused
+        .inspect(|error| assert_eq!(error.code(), Some(ErrorCode::TenantQuotaExceeded as i32), "{error}"))
+        .is_some()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_copy_takes_or_keeps_the_name_of_a_later_customer() {
+    let (set, client) = start().await;
+    client.tenants().set_rule("t_{tenant}").await.unwrap();
+    insert(&client, "t_acme", vec![doc! {}]).await;
+    let moment = ship_log(&client).await;
+    let failure = try_restore(&client, moment, "2").await.failure;
+    assert!(failure.contains("for a tenant acme2"), "{failure}");
+    assert_eq!(owner(&set, "t_acme2"), None);
+
+    // Without a rule the names are free, but only for as long as the copies exist.
+    client.tenants().set_rule("").await.unwrap();
+    for suffix in ["2", "3"] {
+        restore(&client, moment, suffix).await;
+    }
+    client.database("t_acme3").drop().await.unwrap();
+    until("the name of the dropped copy is free", || async { owner(&set, "t_acme3").is_none() }).await;
+    client.tenants().set_rule("t_{tenant}").await.unwrap();
+    client.database("t_acme2").drop().await.unwrap();
+    insert(&client, "t_acme2", vec![doc! {}]).await;
+    assert_eq!(owner(&set, "t_acme2").as_deref(), Some("acme2"));
+    assert_eq!(record(&set, "acme").databases, ["t_acme"]);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_stop_no_write_of_the_tenant_and_are_no_free_storage() {
+    let (set, client) = start().await;
+    insert(&client, "acme_shop", large_documents(8)).await;
+    let moment = ship_log(&client).await;
+    client.database("acme_shop").drop().await.unwrap();
+    restore(&client, moment, "~restored").await;
+    restore(&client, moment, "_old").await;
+    change_acme(&client, |change| change.quota_bytes = Some(3 << 20)).await;
+
+    until("a copy at the quota", || is_refused_for_quota(&client, "acme_shop~restored")).await;
+    assert!(!is_refused_for_quota(&client, "acme_shop").await);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_are_neither_exported_nor_restored_nor_replaced() {
+    let (set, client) = start().await;
+    insert(&client, "acme_shop", vec![doc! {}]).await;
+    let before_copy = ship_log(&client).await;
+    restore(&client, before_copy, "~restored").await;
+    let with_copy = ship_log(&client).await;
+
+    let mut export = client.tenants().export("acme").await.unwrap();
+    let mut archive = Vec::new();
+    while let Some(piece) = export.next().await.unwrap() {
+        archive.extend(piece.bytes);
+    }
+    let archive = String::from_utf8_lossy(&archive);
+    assert!(archive.contains("acme_shop") && !archive.contains("~restored"));
+
+    restore(&client, before_copy, "").await;
+    assert_eq!(count(&client, "acme_shop~restored").await.unwrap(), 1);
+    client.database("acme_shop~restored").drop().await.unwrap();
+    assert_eq!(restore(&client, with_copy, "").await.databases, 1);
+    assert_eq!(count(&client, "acme_shop~restored").await.unwrap(), 0);
+    set.stop().await;
+}
