@@ -86,11 +86,14 @@ impl Kind {
                 .as_document()
                 .is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
         };
+        let database_in = |field: &str| Some(command.get_str(field).ok()?.split_once('.')?.0);
         match command.keys().next().map(String::as_str) {
             Some("getMore" | "cloneCollectionAsCapped" | "createUser" | "dropUser") => Self::Once,
             // The caller runs a transaction by itself: only its end can be retried.
             Some("commitTransaction" | "abortTransaction") => Self::Write,
             _ if command.contains_key("autocommit") => Self::Once,
+            // Such a rename copies the documents, and the server refuses a retry token for it.
+            Some("renameCollection") if database_in("renameCollection") != database_in("to") => Self::Once,
             Some("aggregate")
                 if command.get_array("pipeline").is_ok_and(|stages| stages.iter().any(writes)) =>
             {
@@ -164,6 +167,8 @@ mod tests {
             (doc! { "aggregate": "rows", "pipeline": [{ "$match": {} }, { "$merge": "x" }] }, Kind::Once),
             (doc! { "aggregate": "rows", "pipeline": [{ "$out": "x" }] }, Kind::Once),
             (doc! { "getMore": 1_i64 }, Kind::Once),
+            (doc! { "renameCollection": "shop.rows", "to": "archive.rows" }, Kind::Once),
+            (doc! { "renameCollection": "shop.rows", "to": "shop.old.rows" }, Kind::Write),
             (doc! { "insert": "rows" }, Kind::Write),
             (doc! { "createIndexes": "rows" }, Kind::Write),
             (doc! { "somethingNew": 1 }, Kind::Write),

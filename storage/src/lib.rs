@@ -64,12 +64,12 @@ pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, ClusterClock, CollectionHash, CollectionStats,
     CollectionSummary, Copies, CopyProgress, Cursor, DamagedDatabase, DatabaseKeyProgress, DatabaseLoader,
     DatabaseStats, DatabaseSummary, Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary,
-    Integrity, LogArchive, LogHold, OPENING_LIMIT, Observer, Operation, Queries, QuotaWaiver,
-    RESTORED_BUCKETS_PREFIX, ReadSnapshot, ReadState, Repairs, Restoration, SHREDDING_ORDER, Sample,
-    ScrubFile, Sessions, StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords,
-    TEMPORARY_PREFIX, TailableCursor, TenantQueue, TenantRecords, TenantStatus, Tenants, TtlIndex,
-    UNACCEPTED_RESTORE, Verbosity, check_delete, check_update, check_update_and_insert, detach_stored_wrap,
-    options_document, reassemble_entry,
+    Integrity, LogArchive, LogHold, OPENING_LIMIT, Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX,
+    ReadSnapshot, ReadState, Repairs, Restoration, SHREDDING_ORDER, Sample, ScrubFile, Sessions, StateHash,
+    Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX, TailableCursor,
+    TenantQueue, TenantRecords, TenantStatus, Tenants, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete,
+    check_update, check_update_and_insert, detach_stored_custom_data, detach_stored_wrap, is_staged,
+    options_document, reassemble_entry, staged_collection, user_tag,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;

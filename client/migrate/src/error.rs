@@ -47,6 +47,14 @@ const TRANSIENT: [ErrorCode; 35] = [
     ErrorCode::NotPrimaryOrSecondary,
 ];
 
+/// The errors with which one tenant refuses requests, while all other tenants work.
+pub(crate) const TENANT_REFUSALS: [ErrorCode; 4] = [
+    ErrorCode::TenantKeyRevoked,
+    ErrorCode::TenantKeyUnavailable,
+    ErrorCode::TenantSuspended,
+    ErrorCode::TenantQuotaExceeded,
+];
+
 /// By these, a server or the driver says of any error that it can pass.
 const TRANSIENT_LABELS: [&str; 6] = [
     driver::RESUMABLE_CHANGE_STREAM_ERROR,

@@ -54,7 +54,8 @@ impl Migration {
                         self.retry(async || self.take_options(options, position).await).await?;
                         has_options = true;
                     }
-                    self.retry(async || self.follow(position, options.parallel).await).await
+                    let follow = async || self.follow(position, options.parallel).await;
+                    self.retry(async || self.around_refusing_tenants(&follow).await).await
                 };
                 match self.target.as_owner(claim, work).await {
                     Err(Error::TakenOver) => has_run = true,
@@ -222,6 +223,11 @@ impl<'m> Follower<'m> {
     /// Brings over what has no events, and completes the indexes that wait.
     pub async fn poll(&mut self) -> Result<(), Error> {
         self.collections.reconcile_all().await?;
+        if self.migration.fill_set_aside().await? {
+            // The locators don't know the new documents, and the new collections lack their indexes.
+            self.locators = Locators::default();
+            self.collections.reconcile_all().await?;
+        }
         for (name, definition) in &self.collections.defined {
             if !definition.has_events(name) {
                 self.migration.align_hours(name, definition).await?;

@@ -1,6 +1,7 @@
 //! One side of a migration. Documents pass through as bytes.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::Pending;
+use crate::error::TENANT_REFUSALS;
 use crate::target::state::DATABASE;
 
 /// That of MongoDB 6.0, whose change streams were the first to show indexes and options.
@@ -124,6 +126,8 @@ pub struct Server {
     pub(crate) has_streams: bool,
     /// Whether it has answered that it has no search, so that it needn't be asked for each collection.
     pub(crate) lacks_search: Cell<bool>,
+    /// The databases whose tenants have refused a command, so that a split can go on without them.
+    pub(crate) refusing_databases: RefCell<BTreeSet<String>>,
 }
 
 impl Server {
@@ -149,6 +153,7 @@ impl Server {
                 is_coffer: false,
                 has_streams: false,
                 lacks_search: Cell::new(false),
+                refusing_databases: RefCell::default(),
             };
             let ask = async |command: &str| server.run("admin", doc! { command: 1 }).await;
             let begun = Instant::now();
@@ -210,10 +215,11 @@ impl Server {
     ) -> Result<Batches, Error> {
         let place = self.place(database, command.values().next().and_then(Bson::as_str));
         let is_stream = documents_in(&command, "pipeline").any(|stage| stage.contains_key("$changeStream"));
-        let database = self.client.database(database);
-        let opening = database.run_cursor_command(command).batch_size(batch_size);
+        let handle = self.client.database(database);
+        let opening = handle.run_cursor_command(command).batch_size(batch_size);
         let cursor = if is_stream { opening.max_time(AWAIT) } else { opening }.batch().await;
-        Ok(Batches { cursor: cursor.map_err(|error| Error::of_driver(&place, &error))?, place })
+        let cursor = cursor.map_err(|error| self.note_refusal(database, Error::of_driver(&place, &error)))?;
+        Ok(Batches { cursor, place })
     }
 
     /// All documents of a small cursor.
@@ -235,15 +241,23 @@ impl Server {
         session: Option<&mut ClientSession>,
     ) -> Result<Document, Error> {
         let place = self.place_of(database, &command);
-        let database = self.client.database(database);
+        let handle = self.client.database(database);
         let reply = match session {
-            Some(session) => database.run_raw_command(command).session(session).await,
-            None => database.run_raw_command(command).await,
+            Some(session) => handle.run_raw_command(command).session(session).await,
+            None => handle.run_raw_command(command).await,
         };
-        match reply.map_err(|error| Error::of_driver(&place, &error))? {
+        match reply.map_err(|error| self.note_refusal(database, Error::of_driver(&place, &error)))? {
             reply if reply.contains_key("writeConcernError") => Err(Error::without_majority(&place)),
             reply => Ok(reply),
         }
+    }
+
+    /// Remembers `database` if `error` is a refusal by the database's tenant. Returns the error.
+    pub(crate) fn note_refusal(&self, database: &str, error: Error) -> Error {
+        if error.has_code(&TENANT_REFUSALS) {
+            self.refusing_databases.borrow_mut().insert(database.to_owned());
+        }
+        error
     }
 
     /// The side and the collection of a command, for messages.
@@ -259,11 +273,11 @@ impl Server {
     }
 }
 
-/// The places in a batch of what was refused for good.
+/// The places in a batch of what was refused for good. An error that says nothing about its document fails the whole batch.
 pub(crate) fn write_errors(place: &str, reply: &Document) -> Result<Vec<(usize, Error)>, Error> {
     let read =
         |entry: &Document| match Error::of_server(place, entry.get_i32("code")?, entry.get_str("errmsg")?) {
-            error if error.is_transient() => Err(error),
+            error if error.is_transient() || error.has_code(&TENANT_REFUSALS) => Err(error),
             error => Ok((entry.get_i32("index")?.cast_unsigned() as usize, error)),
         };
     documents_in(reply, "writeErrors").map(read).collect()

@@ -5,6 +5,7 @@
 //! expiry, deletion                   what can go; what an owner has ordered to go
 //! snapshot, segment                  the state at one log id, in chunks; the committed log
 //! tenant_wraps, converted, erased    what a chain has of tenants, in objects that can be deleted alone
+//! custom_data                        users' `customData`, in such objects too
 //! chain                              all of that under one key, which the customer key wraps
 //! object, head                       encrypted frames; readable JSON with a checksum
 //! store                              a directory or a bucket, with retries
@@ -26,6 +27,7 @@ mod catalog;
 mod chain;
 mod cmks;
 mod converted;
+mod custom_data;
 mod deletion;
 mod erased;
 mod error;
@@ -45,6 +47,7 @@ pub use catalog::{Catalog, ListedChain};
 pub use chain::{Chain, ChainHead, ChainPlace};
 pub use cmks::Cmks;
 pub use converted::SecretOpener;
+pub use custom_data::CustomDataName;
 pub use deletion::Deletion;
 pub use error::ArchiveError;
 pub use hidden::hidden_text;

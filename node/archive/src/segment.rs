@@ -115,6 +115,7 @@ impl Chain {
                 self.keep_tenant_wrap(&decode("the record of a tenant", wrap.record.into())?, index)?;
             }
         }
+        self.put_custom_data(entries.iter_mut().filter_map(|entry| entry.custom_data.take()).collect())?;
         let keys: Vec<_> =
             blocks.keys().map(|database| self.writing_key(*database)).collect::<Result<_>>()?;
         let described = blocks.keys().zip(&keys).map(|(database_id, (key_id, _))| SegmentBlock {

@@ -44,6 +44,9 @@ impl ListedChain {
         for name in self.place.tenant_wraps()?.values().flatten() {
             found.note(chain.tenant_wrap(name))?;
         }
+        for name in self.place.custom_data()? {
+            found.note(chain.note(&name.to_string()))?;
+        }
         Ok(found.0)
     }
 }

@@ -1,4 +1,4 @@
-//! What a member has for backups.
+//! A member's state for backups: its limits, its connections to the stores, and the chains whose keys it has unwrapped.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use crate::error::{Result, refuse};
 use crate::leader::Leading;
 use crate::record::{pending_deletions, standby_of};
 
-/// This member's own settings.
+/// The options for backups in this member's configuration. The policy, which all members share, is in the record of backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupLimits {
-    /// Bytes per second that a backup reads.
+    /// The most bytes per second that a backup reads from the databases.
     pub bandwidth: u64,
-    /// Bytes of log that are kept while they can't be shipped.
+    /// The most bytes of the log that are kept from being purged while they can't be shipped.
     pub hold_log: u64,
     /// How often the leader ships the log.
     pub ship_interval: Duration,
@@ -39,32 +39,33 @@ impl Default for BackupLimits {
     }
 }
 
-/// What a member has for backups: shared by its tasks and its services.
+/// A member's state for backups, shared by its background tasks and its gRPC services.
 pub struct Backups {
-    /// The member.
+    /// The member that this state belongs to.
     pub member: Arc<Member>,
-    /// Its keys.
+    /// The member's access to the customer key, its alerts and its audit log.
     pub keys: Arc<Keys>,
-    /// The way in for the writes of a restore.
+    /// Runs the commands by which a restore writes documents.
     pub commands: Context,
     pub(crate) limits: BackupLimits,
-    /// What its directory was restored from; empty if it was not.
+    /// The backup that this member's data directory was restored from; empty if the directory was not restored.
     pub(crate) origin: String,
-    /// How far a leader has said that the log is shipped.
+    /// The highest log index that any leader has reported as shipped. The log is kept from there on.
     pub(crate) shipped_index: watch::Sender<u64>,
-    /// The job that it runs, or ran last.
+    /// The progress of the backup or restore test that this member is running, or ran last.
     pub(crate) report: Mutex<ReportBackupResponse>,
-    /// What it knows while it leads.
+    /// The state of the tasks that run only while this member leads.
     pub(crate) leading: Leading,
-    /// The open chains, so that a new leader needs no KMS.
+    /// The open chains by their ids, with their unwrapped keys, so that a new leader can ship the log without calling KMS.
     pub(crate) chains: Mutex<HashMap<u64, Chain>>,
-    /// With their connections and credentials, and whether they were set up for a private network.
+    /// The stores that are set up, with their connections and credentials. Each has its location, and whether it was set up
+    /// for a private network.
     stores: Mutex<Vec<(BackupStore, bool, Store)>>,
     runtime: Handle,
 }
 
 impl Backups {
-    /// For the member of `commands`. Needs a runtime.
+    /// Creates the state for the member that `commands` run on. Must be called within a tokio runtime.
     pub fn new(commands: Context, limits: BackupLimits, origin: String) -> Arc<Self> {
         Arc::new(Self {
             member: commands.member.clone(),
@@ -81,7 +82,7 @@ impl Backups {
         })
     }
 
-    /// Sets up a store. Its calls fail once the member stops.
+    /// Sets up a client of the store at `location`, without caching it. Calls to the store fail once the member stops.
     pub(crate) fn new_store(&self, location: &BackupStore) -> Result<Store> {
         let access = &self.keys.access;
         let config = access.config().aws(self.member.identity().member_id);
@@ -89,31 +90,34 @@ impl Backups {
         Ok(store::open(location, config, &self.runtime)?.until(self.member.draining().clone()))
     }
 
-    /// A store of the record.
+    /// Returns the cached client of the store `id` in `record`, or sets one up. Evicts the clients of stores that have left the
+    /// record, or that were set up for another kind of network.
     pub(crate) fn store(&self, record: &BackupRecord, id: u32) -> Result<Store> {
         let location =
             record.stores.iter().find(|store| store.id == id).and_then(|store| store.location.as_ref());
         let Some(location) = location else { return Err(refuse("the backup store was changed: retry")) };
         let mut stores = lock(&self.stores);
-        let private = self.keys.access.private_network_active();
+        let is_private = self.keys.access.private_network_active();
         let is_recorded = |known| record.stores.iter().any(|store| store.location.as_ref() == Some(known));
         let mut kept: Vec<_> =
-            stores.iter().filter(|one| one.1 == private && is_recorded(&one.0)).cloned().collect();
+            stores.iter().filter(|one| one.1 == is_private && is_recorded(&one.0)).cloned().collect();
         let store = match kept.iter().find(|(known, ..)| known == location) {
             Some((.., store)) => return Ok(store.clone()),
             None => self.new_store(location)?,
         };
-        kept.push((location.clone(), private, store.clone()));
+        kept.push((location.clone(), is_private, store.clone()));
         *stores = kept;
         Ok(store)
     }
 
+    /// Returns where the objects of `chain` are: its store and its folder.
     pub(crate) fn place(&self, record: &BackupRecord, chain: &ChainRecord) -> Result<ChainPlace> {
         let cluster = self.member.identity().cluster_id.clone();
         Ok(ChainPlace { store: self.store(record, chain.store)?, cluster, id: chain.id })
     }
 
-    /// KMS, with the current key in its active Region first, and the keys of the record's chains.
+    /// Returns the client of KMS, and the customer keys that a chain may name: first the current key in its active Region, then
+    /// the keys of the chains in `record`. Any other key is refused, because anybody who can write to a store can add a chain.
     pub(crate) fn cmks(&self, record: &BackupRecord) -> Cmks {
         let access = &self.keys.access;
         let regions: Vec<_> = access.active_region().into_iter().chain(access.regions()).collect();
@@ -139,12 +143,13 @@ impl Backups {
         }
     }
 
-    /// As [`Backups::cmks`], to test the customer keys themselves.
+    /// Like [`Backups::cmks`], but without standby keys, which would hide that a customer key fails its test.
     pub(crate) fn cmks_without_standby(&self, record: &BackupRecord) -> Cmks {
         Cmks { standbys: Vec::new(), ..self.cmks(record) }
     }
 
-    /// An open chain. Blocks if KMS must unwrap its key.
+    /// Returns the chain `id` with its key. The chain must be *open*, which means that backups and the log are still written to it.
+    /// Blocks if KMS must unwrap the key.
     pub(crate) fn chain(&self, record: &BackupRecord, id: u64) -> Result<Chain> {
         let found = record.chains.iter().find(|chain| chain.id == id);
         let (chain, open) =
@@ -156,26 +161,27 @@ impl Backups {
         let head = ChainHead::decode(&place.head_name(chain.version), &open.head)?;
         let cmks = self.cmks(record);
         let chain = Chain::open(place.clone(), head, &cmks).or_else(|error| {
-            // The record has the first head, and only a later one has the standby key.
+            // The record has the chain's first head. A standby key that was added later is only in the head in the store.
             let later = standby_of(record, id).and_then(|_| place.head(chain.version).ok());
             Chain::open(place, later.filter(|head| head.cmk().is_some()).ok_or(error)?, &cmks)
         })?;
         Ok(lock(&self.chains).entry(id).or_insert(chain).clone())
     }
 
-    /// What all stores hold. A chain that has backups, but that this replica set didn't create, is left out, and so is
-    /// what is being deleted. Blocks.
+    /// Lists the chains and backups in all stores of `record`. Leaves out chains with backups that this replica set didn't
+    /// create, and the chains and backups that are being deleted. Blocks.
     pub(crate) fn catalog(&self, record: &BackupRecord) -> Result<Catalog> {
         let mut catalog = Catalog::default();
         let cluster = &self.member.identity().cluster_id;
-        let going: Vec<_> = pending_deletions(record).filter(|one| one.whole).map(|one| one.chain).collect();
+        let being_deleted: Vec<_> =
+            pending_deletions(record).filter(|one| one.whole).map(|one| one.chain).collect();
         for store in record.stores.iter().rev() {
-            let read = Catalog::read_except(&self.store(record, store.id)?, cluster, &going);
+            let read = Catalog::read_except(&self.store(record, store.id)?, cluster, &being_deleted);
             let chains = record.chains.iter().filter(|chain| chain.store == store.id);
             catalog.merge(read, chains.map(|chain| chain.id).max().unwrap_or(0));
         }
         catalog.chains.retain(|listed| match record.chains.iter().find(|chain| chain.id == listed.head.id) {
-            // Else a plain head could replace an encrypted one.
+            // Otherwise anybody who can write to the store could replace an encrypted chain by an unencrypted one.
             Some(chain) => chain.cmk_arn.is_empty() == listed.head.cmk().is_none(),
             None => listed.backups.is_empty(),
         });
@@ -187,6 +193,7 @@ impl Backups {
         Ok(catalog)
     }
 
+    /// Records a change of the backups in the audit log.
     pub(crate) fn audit(&self, detail: String) {
         tracing::info!(detail, "recording a backup event in the audit log");
         self.keys.audit.record(AuditEvent::new(AuditAction::BackupsChanged { detail }));

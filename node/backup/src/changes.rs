@@ -1,4 +1,4 @@
-//! What an entry of a stored log does to the names of databases and collections.
+//! Finds the entries of a shipped log that create, drop or rename databases and collections.
 
 use coffer_archive::{ArchiveError, Segment};
 use coffer_proto::internal::v1::EntryKind;
@@ -8,8 +8,10 @@ use coffer_storage::raft::wire;
 
 use crate::error::Result;
 
-/// The command `index`, if it can create, drop or rename something, and its database was not shredded. A tenant's entry doesn't
-/// show its command, so it is returned as its encrypted effects.
+/// Returns the command in the entry `index` if the command can create, drop or rename a database or a collection. Returns `None`
+/// for any other entry, and if the chain's key of the entry's database was destroyed or needs a tenant's key.
+///
+/// The entry of a tenant doesn't show its command, so the result has the entry's encrypted effects instead.
 pub(crate) fn catalog_change(segment: &mut Segment, index: u64) -> Result<Option<Action>> {
     use EntryKind::{Catalog, CreateDatabase, DropCollection, DropDatabase};
     let described = segment.described(index).map(|entry| (entry.kind(), entry.database_id));

@@ -1,4 +1,5 @@
-//! What the leader knows of keys and stores. What it has not checked, or not lately, is unknown.
+//! The results of the leader's checks of customer keys and stores. A result is unknown, and never good, if this leader has not
+//! made the check, or has not repeated it in time.
 
 use std::time::Duration;
 
@@ -10,10 +11,10 @@ use coffer_proto::v1::{BackupCheck, BackupInfo, BackupKeyCheck, CheckOutcome};
 use crate::backups::{Backups, lock};
 use crate::leader::{Task, needed_keys, survey};
 
-/// How much later than its period a check may be repeated and still count.
+/// How long a good result still counts after the next check was due.
 const GRACE: Duration = Duration::from_secs(120);
 
-/// A check that ends at `now_ms`.
+/// Creates the result of a check that has ended at `now_ms`.
 pub(crate) fn found(outcome: CheckOutcome, reason: impl ToString, now_ms: i64) -> BackupCheck {
     BackupCheck { outcome: outcome.into(), checked_ms: now_ms, reason: reason.to_string() }
 }
@@ -22,8 +23,8 @@ fn unknown(checked_ms: i64, reason: impl ToString) -> BackupCheck {
     found(CheckOutcome::Unknown, reason, checked_ms)
 }
 
-/// The last check of something that is checked every `period`.
-fn current(last: Option<BackupCheck>, period: Duration, now_ms: i64) -> BackupCheck {
+/// Returns the `last` result of a check that is repeated every `period`, or an unknown result if a good one is too old.
+fn unless_outdated(last: Option<BackupCheck>, period: Duration, now_ms: i64) -> BackupCheck {
     let Some(last) = last else { return unknown(0, "this leader has not checked it yet") };
     let age = Duration::from_millis(now_ms.abs_diff(last.checked_ms));
     if last.outcome() == CheckOutcome::Good && age > period + GRACE {
@@ -32,35 +33,35 @@ fn current(last: Option<BackupCheck>, period: Duration, now_ms: i64) -> BackupCh
     last
 }
 
-/// Whether each customer key that backups need decrypts them.
+/// Returns, for each customer key that backups need, whether the key has lately unwrapped the keys of its chains.
 pub(crate) fn of_keys(backups: &Backups, record: &BackupRecord) -> Vec<BackupKeyCheck> {
     let known = lock(&backups.leading.key_checks).clone();
     let period = backups.limits.ship_interval * needed_keys::PERIOD;
     let check = |(cmk, chains): (&str, Vec<&ChainRecord>)| BackupKeyCheck {
         cmk_arn: cmk.to_owned(),
-        check: Some(current(known.get(cmk).cloned(), period, backups.member.now_ms())),
+        check: Some(unless_outdated(known.get(cmk).cloned(), period, backups.member.now_ms())),
         kept_until_ms: chains.iter().map(|chain| chain.kept_until_ms).max().unwrap_or(0),
     };
     needed_keys::needed(record).into_iter().map(check).collect()
 }
 
-/// The outcome for one key.
+/// The outcome of a key's check; unknown if there was no check.
 pub(crate) fn outcome(key: &BackupKeyCheck) -> CheckOutcome {
     key.check.as_ref().map_or(CheckOutcome::Unknown, BackupCheck::outcome)
 }
 
-/// The check among `keys` of the key `cmk`; `None` for the empty one.
+/// Finds the check of the customer key `cmk` in `keys`. Returns `None` if `cmk` is empty, as for an unencrypted backup.
 pub(crate) fn of_key(keys: &[BackupKeyCheck], cmk: &str) -> Option<BackupCheck> {
     let own = keys.iter().find(|key| is_same_key(&key.cmk_arn, cmk)).and_then(|key| key.check.clone());
-    (!cmk.is_empty()).then(|| own.unwrap_or_else(|| current(None, Duration::ZERO, 0)))
+    (!cmk.is_empty()).then(|| own.unwrap_or_else(|| unless_outdated(None, Duration::ZERO, 0)))
 }
 
-/// A backup with the check of its key.
+/// Adds the check of the backup's customer key to the description of a backup.
 pub(crate) fn with_key(keys: &[BackupKeyCheck], backup: BackupInfo) -> BackupInfo {
     BackupInfo { key_check: of_key(keys, &backup.cmk_arn), ..backup }
 }
 
-/// The message for operators about a key that is not known to be good.
+/// Returns the message for operators about a key whose check is bad or unknown; `None` for a good key.
 pub(crate) fn key_text(key: &BackupKeyCheck) -> Option<String> {
     let cmk = &key.cmk_arn;
     let reason = key.check.as_ref().map_or("", |check| &check.reason);
@@ -74,15 +75,17 @@ pub(crate) fn key_text(key: &BackupKeyCheck) -> Option<String> {
     }
 }
 
-/// Whether the stores have what they should.
+/// Returns whether the stores have all objects of the recorded backups. Known damage makes the result bad. A failing shipment, or
+/// a doubt about objects that are hidden by delete markers or overwrites, makes a good result unknown.
 pub(crate) fn of_stores(backups: &Backups, record: &BackupRecord) -> BackupCheck {
     let leading = &backups.leading;
-    let surveyed = current(lock(&leading.surveyed).clone(), survey::PERIOD, backups.member.now_ms());
+    let surveyed = unless_outdated(lock(&leading.surveyed).clone(), survey::PERIOD, backups.member.now_ms());
     let hidden = lock(&leading.hidden).clone();
     let outage = lock(&leading.problems).get(&Task::Log).map(|(_, text)| text.clone());
     let damage = Some(record.damage.clone()).filter(|what| !what.is_empty()).or(hidden.problem);
-    let blind = (!hidden.is_known).then(|| "this leader has not looked for hidden objects yet".to_owned());
-    match (damage, outage.or(blind).or(hidden.warnings.into_iter().next())) {
+    let unchecked =
+        (!hidden.is_known).then(|| "this leader has not looked for hidden objects yet".to_owned());
+    match (damage, outage.or(unchecked).or(hidden.warnings.into_iter().next())) {
         (Some(what), _) => found(CheckOutcome::Bad, what, surveyed.checked_ms),
         (None, Some(doubt)) if surveyed.outcome() == CheckOutcome::Good => {
             unknown(surveyed.checked_ms, doubt)
@@ -107,7 +110,7 @@ mod tests {
             (aged(Good, 600_000), Unknown),
             (aged(Bad, 600_000), Bad),
         ] {
-            assert_eq!(current(last, Duration::from_secs(30), NOW_MS).outcome(), wanted);
+            assert_eq!(unless_outdated(last, Duration::from_secs(30), NOW_MS).outcome(), wanted);
         }
     }
 }

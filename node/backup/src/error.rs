@@ -1,28 +1,29 @@
-//! Why work on backups fails.
+//! The errors of backups, restores and restore tests.
 
 use coffer_archive::ArchiveError;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::StorageError;
 
-/// Only [`BackupError::Service`] can contain what a client has sent.
+/// Why work on backups has failed. Only [`BackupError::Service`] can contain text that a client has sent, so the other variants
+/// are safe to log.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The store, KMS, or what they contain.
+    /// The store or KMS has failed, or an object in the store is missing or damaged.
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    /// This machine's databases.
+    /// A database on this machine has failed: a live one, or one that is being restored.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The replica set, or the request.
+    /// The request is refused, or the replica set can't serve it, for example because this member doesn't lead.
     #[error(transparent)]
     Service(#[from] ServiceError),
-    /// A backup does not restore what it should.
+    /// The data that a backup restores differs from what was expected.
     #[error("{0}")]
     Differs(String),
 }
 
 impl BackupError {
-    /// Whether the store has lost or changed something, so that a retry can't help.
+    /// Whether the store has lost or changed an object, so that a retry can't help.
     pub(crate) fn is_damage(&self) -> bool {
         matches!(
             self,
@@ -46,12 +47,12 @@ impl From<BackupError> for ServiceError {
 
 pub(crate) type Result<T, E = BackupError> = std::result::Result<T, E>;
 
-/// A request that is not possible now.
+/// Creates the error for a valid request that can't be carried out in the present state.
 pub(crate) fn refuse<E: From<ServiceError>>(message: impl Into<String>) -> E {
     ServiceError::from(Refusal::not_now(message)).into()
 }
 
-/// Runs `work` where it may block.
+/// Runs `work` on a thread for blocking work. The work continues if the returned future is dropped.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

@@ -1,4 +1,4 @@
-//! The calls between members about backups: both ends.
+//! The gRPC service `BackupPeers`, by which members coordinate backups: its server, and the functions that call it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,21 +17,21 @@ use tonic::{Request, Response, Status};
 use crate::backups::{Backups, lock};
 use crate::error::{Result, blocking};
 
-/// Bytes of log in a segment, except for a single larger entry.
+/// The most bytes of log entries in a shipped segment. A larger entry gets a segment of its own.
 pub(crate) const SEGMENT_BYTES: u64 = 8 << 20;
 
-/// Time limit of a call that is answered from memory.
-const QUICK: Duration = Duration::from_secs(2);
+/// The timeout of a call that is answered from memory.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Time limit of one that reads a disk or a store.
-const SLOW: Duration = Duration::from_secs(30);
+/// The timeout of a call that reads a disk or a store.
+const IO_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The service of a member.
+/// Creates the gRPC server that answers the other members' calls about backups.
 pub fn server(backups: Arc<Backups>) -> BackupPeersServer<BackupPeersService> {
     BackupPeersServer::new(BackupPeersService(backups))
 }
 
-/// Answers the other members.
+/// Answers the other members' calls about backups.
 pub struct BackupPeersService(Arc<Backups>);
 
 impl BackupPeers for BackupPeersService {
@@ -40,9 +40,9 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::TryStoreRequest>,
     ) -> Result<Response<TryStoreResponse>, Status> {
         admit(&self.0.member, &request)?;
-        // A sealed member can't distinguish its peers from a holder of their certificates.
+        // A sealed member can't distinguish its peers from a thief of their certificates, so it must not write to a store for them.
         self.0.member.serving().map_err(unavailable)?;
-        Ok(Response::new(try_here(self.0.clone(), request.into_inner()).await))
+        Ok(Response::new(try_store_locally(self.0.clone(), request.into_inner()).await))
     }
 
     async fn report_backup(
@@ -50,7 +50,7 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::ReportBackupRequest>,
     ) -> Result<Response<ReportBackupResponse>, Status> {
         admit(&self.0.member, &request)?;
-        report_here(&self.0, request.get_ref().shipped_index).map(Response::new).map_err(unavailable)
+        report_locally(&self.0, request.get_ref().shipped_index).map(Response::new).map_err(unavailable)
     }
 
     async fn read_log(
@@ -83,29 +83,30 @@ fn client(channel: Channel) -> BackupPeersClient<Channel> {
     BackupPeersClient::new(channel).max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
 }
 
-fn is_own(backups: &Backups, member: u64) -> bool {
+fn is_this_member(backups: &Backups, member: u64) -> bool {
     backups.member.identity().member_id.0 == member
 }
 
-/// What a peer's directory was restored from; empty if it was not.
+/// Asks the peer `to` which backup its data directory was restored from. The answer is empty if the directory was not restored.
 ///
 /// # Errors
-/// There was no answer.
+/// The peer did not answer in time, or refused the call.
 pub async fn ask_origin(member: &Member, to: u64) -> Result<String, PeerCallError> {
     let send = async |channel, request| client(channel).name_origin(request).await;
-    Ok(call_sealed_peer(member, to, QUICK, pb::NameOriginRequest {}, send).await?.origin)
+    Ok(call_sealed_peer(member, to, MEMORY_TIMEOUT, pb::NameOriginRequest {}, send).await?.origin)
 }
 
-/// Reports to a member, which can be this one, how far the log is shipped, and returns its progress.
+/// Notifies the member `to`, which can be this member, how far the log is shipped. Returns the progress of that member's backup
+/// job, or `None` if the member doesn't answer.
 pub(crate) async fn report(backups: &Backups, to: u64, shipped_index: u64) -> Option<ReportBackupResponse> {
-    if is_own(backups, to) {
-        return report_here(backups, shipped_index).ok();
+    if is_this_member(backups, to) {
+        return report_locally(backups, shipped_index).ok();
     }
     let send = |channel, request| async move { client(channel).report_backup(request).await };
-    call_peer(&backups.member, to, QUICK, pb::ReportBackupRequest { shipped_index }, send).await.ok()
+    call_peer(&backups.member, to, MEMORY_TIMEOUT, pb::ReportBackupRequest { shipped_index }, send).await.ok()
 }
 
-fn report_here(
+fn report_locally(
     backups: &Backups,
     shipped_index: u64,
 ) -> Result<ReportBackupResponse, coffer_replica::NotServing> {
@@ -116,11 +117,11 @@ fn report_here(
     Ok(ReportBackupResponse { applied_index, ..lock(&backups.report).clone() })
 }
 
-/// Committed entries from the first peer whose log reaches back to `from_index`.
+/// Fetches committed entries from the first peer whose log still has the entry `from_index`; `None` if no such peer answers.
 pub(crate) async fn read_log(member: &Member, from_index: u64) -> Option<Vec<ArchivedEntry>> {
     for peer in member.peers().into_keys() {
         let send = |channel, request| async move { client(channel).read_log(request).await };
-        match call_peer(member, peer, SLOW, pb::ReadLogRequest { from_index }, send).await {
+        match call_peer(member, peer, IO_TIMEOUT, pb::ReadLogRequest { from_index }, send).await {
             Ok(answer) if !answer.entries.is_empty() => return Some(answer.entries),
             Ok(_) | Err(_) => {}
         }
@@ -128,20 +129,21 @@ pub(crate) async fn read_log(member: &Member, from_index: u64) -> Option<Vec<Arc
     None
 }
 
-/// Has a member, which can be this one, test a store.
+/// Has the member `to`, which can be this member, test its access to a store.
 pub(crate) async fn try_store(
     backups: &Arc<Backups>,
     to: u64,
     request: pb::TryStoreRequest,
 ) -> Result<TryStoreResponse, PeerCallError> {
-    if is_own(backups, to) {
-        return Ok(try_here(backups.clone(), request).await);
+    if is_this_member(backups, to) {
+        return Ok(try_store_locally(backups.clone(), request).await);
     }
     let send = |channel, request| async move { client(channel).try_store(request).await };
-    call_peer(&backups.member, to, SLOW, request, send).await
+    call_peer(&backups.member, to, IO_TIMEOUT, request, send).await
 }
 
-async fn try_here(backups: Arc<Backups>, request: pb::TryStoreRequest) -> TryStoreResponse {
+/// Tests that this member can read the leader's probe object in a store, and can write, list and delete objects there.
+async fn try_store_locally(backups: Arc<Backups>, request: pb::TryStoreRequest) -> TryStoreResponse {
     let tried = blocking(move || {
         let store = backups.new_store(&request.store.unwrap_or_default())?;
         let identity = backups.member.identity();
@@ -153,7 +155,7 @@ async fn try_here(backups: Arc<Backups>, request: pb::TryStoreRequest) -> TrySto
             return Err(ArchiveError::Refused(why.to_owned()).into());
         }
         let own = format!("{folder}{}-{}", request.probe, identity.member_id);
-        // With a lock of a minute, which fails if the bucket has no Object Lock.
+        // If the store is to lock objects, this asks for a lock of a minute, which fails if the bucket has no Object Lock.
         store.put(&own, Bytes::from_static(b"\n"), Some(0))?;
         store.list(&folder)?;
         store.put(&format!("{own}-deleted"), Bytes::from_static(b"\n"), None)?;

@@ -6,16 +6,16 @@ pub(crate) const HOUR_MS: i64 = 3600 * 1000;
 pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
 pub(crate) const WEEK_MS: i64 = 7 * DAY_MS;
 
-/// Most backups of a chain. A restore keeps a pack of each in memory.
+/// The most backups in one chain. A restore keeps one pack of each backup in memory.
 pub(crate) const MAX_CHAIN_BACKUPS: u32 = 32;
 
-/// Most chains of a replica set, which all fit into its record.
+/// The most chains of a replica set. All chains must fit into the record of backups.
 pub(crate) const MAX_CHAINS: usize = 256;
 
-/// The longest that anything is kept.
+/// The longest time for which a backup can be kept.
 const MAX_KEEP_MS: i64 = 20 * 366 * DAY_MS;
 
-/// A complete policy, in milliseconds.
+/// The schedule and the retention of backups. Unlike in `BackupPolicy`, every field has a value, and times are milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
     pub(crate) every_ms: i64,
@@ -42,7 +42,7 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// This policy with the fields that `change` has.
+    /// Returns this policy, with each field replaced that `change` sets.
     pub(crate) fn with(self, change: Option<BackupPolicy>) -> Self {
         let change = change.unwrap_or_default();
         Self {
@@ -56,7 +56,7 @@ impl Policy {
         }
     }
 
-    /// What is wrong with it.
+    /// Returns the policy if it is valid, or else the reason for the operator.
     pub(crate) fn check(self) -> Result<Self, String> {
         if !(60_000..=WEEK_MS).contains(&self.every_ms) {
             return Err("the time between backups must be 1 minute to 7 days".to_owned());
@@ -70,7 +70,7 @@ impl Policy {
         let chains = recent_ms / chain_ms
             + weekly
             + (self.monthly_ms - recent_ms.max(self.weekly_ms)).max(0) / (30 * DAY_MS);
-        // The others are for backups on demand, and for changes of the key.
+        // A quarter of the chains is reserved for backups on demand, and for changes of the customer key.
         let most = MAX_CHAINS as i64 * 3 / 4;
         if chains > most {
             return Err(format!(

@@ -225,6 +225,7 @@ pub fn read_user(document: &Bytes) -> Result<UserRecord, Refusal> {
         scram: keys(Mechanism::Sha256),
         scram_sha1: keys(Mechanism::Sha1),
         custom_data: read_custom_data(&mut fields)?.unwrap_or_default(),
+        is_custom_data_detached: false,
         restrictions: read_restrictions(&mut fields)?.unwrap_or_default(),
         database,
         name,

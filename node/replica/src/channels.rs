@@ -27,13 +27,14 @@ const SNAPSHOT_PING_TIMEOUT: Duration = Duration::from_secs(20);
 const ANSWERS_WINDOW: u32 = 8 << 20;
 
 /// The cache of Raft's connections, one for each peer and [`Purpose`], each with the address that it was made for.
-/// Entries are never removed, so there are at most three for each member that was ever known.
+/// Entries are never removed, so there are at most two for each member that was ever known.
 #[derive(Default)]
 pub struct Channels(BTreeMap<(u64, Purpose), (String, Result<Channel, String>)>);
 
 impl Channels {
     /// Returns the connection to `target` for `purpose`, and creates a new one if there is none for `address`. It
-    /// connects when its first call is made.
+    /// connects when its first call is made. A connection for snapshots is not cached, so that its buffers, which have seen
+    /// the tenants' managed keys, are freed after the snapshot.
     ///
     /// # Errors
     /// The address is invalid. The error is text for the caller to report later, because openraft allows no error when
@@ -51,7 +52,9 @@ impl Channels {
         }
         let ping_timeout = if purpose == Purpose::Snapshot { SNAPSHOT_PING_TIMEOUT } else { PING_TIMEOUT };
         let channel = channel_with(tls, address, ping_timeout);
-        self.0.insert((target, purpose), (address.to_owned(), channel.clone()));
+        if purpose != Purpose::Snapshot {
+            self.0.insert((target, purpose), (address.to_owned(), channel.clone()));
+        }
         channel
     }
 }
@@ -87,7 +90,7 @@ fn channel_with(tls: Option<ToPeer>, address: &str, ping_timeout: Duration) -> R
 /// wait behind megabytes of entries, nor entries behind a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Log entries, votes and the transfer of leadership.
+    /// Votes and the transfer of leadership. Each stream of log entries opens a connection of its own.
     Log,
     /// Heartbeats.
     Heartbeat,

@@ -254,6 +254,20 @@ pub async fn introduce(
     within(limit, stub.introduce(member.route(to).request(introduction))).await
 }
 
+/// Like [`PeerCall::name_key`], for the member `to` at `address`, which need not be in the replica set yet.
+///
+/// # Errors
+/// The address is invalid, the member did not answer within `limit`, or it refused the call.
+pub async fn name_key_at(
+    member: &Member,
+    to: u64,
+    address: &str,
+    limit: Duration,
+) -> Result<pb::NameKeyResponse, PeerCallError> {
+    let mut stub = stub(new_channel(member, to, address, Showing::Certificate)?);
+    within(limit, stub.name_key(member.route(to).request(pb::NameKeyRequest {}))).await
+}
+
 /// Creates a client of the `Members` service with the service's size limits.
 fn stub(channel: Channel) -> MembersClient<Channel> {
     MembersClient::new(channel)

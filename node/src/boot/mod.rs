@@ -32,6 +32,7 @@ mod empty_directory;
 mod error;
 mod form;
 mod identity_file;
+mod joining;
 mod origin;
 mod peers;
 mod ports;
@@ -193,7 +194,7 @@ pub(crate) struct Opened {
 /// While the customer key is unavailable, the member stays sealed and this function waits without a time limit.
 ///
 /// An existing keystore determines whether the member's data is encrypted; `encryption.enabled` decides that only for a
-/// new keystore. But an unencrypted keystore is accepted only if the configuration allows it, because anyone who can
+/// new keystore, and only if the replica set that the member joins is not encrypted. But an unencrypted keystore is accepted only if the configuration allows it, because anyone who can
 /// write to the disk could have created one.
 ///
 /// # Errors
@@ -220,7 +221,13 @@ pub(crate) async fn open_keyring(
         blocking(move || remove_readable(&path, &ids, &options)).await??;
     }
     let policy = config.health.policy();
-    let (keyring, unsealing) = if stored.unwrap_or(config.encryption.enabled) {
+    let encrypts = match stored {
+        Some(is_encrypted) => is_encrypted,
+        None => {
+            config.encryption.enabled || (!known && joining::adopt_encryption_of_peers(keys, config).await)
+        }
+    };
+    let (keyring, unsealing) = if encrypts {
         warn_of_form(keys, true);
         // The status starts from the configuration, which may still say that encryption is off if the replica set was
         // encrypted later.

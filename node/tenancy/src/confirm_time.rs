@@ -1,4 +1,5 @@
-//! Carries out `coffer member confirm-time`. This module is here because a confirmed jump must not shorten the waiting time of any erasure.
+//! Carries out `coffer member confirm-time`. The command belongs to this crate because a confirmed jump of the clocks must
+//! not shorten the waiting time of any erasure.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use coffer_replica::set_time::{MAX_CORRECTION_MS, is_trusted};
 use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving, Uncertainty};
 use tokio::time::{sleep, timeout_at};
 
-/// How long a peer may take to say whether it trusts the time.
+/// How long a peer may take to report whether it trusts the replica set's time.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause before the peers are asked again.
@@ -44,8 +45,8 @@ pub async fn confirm_time(
     if is_trusted(time.belief().trust) {
         return Ok((majority_ms, false));
     }
-    // Erasures are postponed before the time is trusted. After a failure in between, a retry postpones some of them twice, which is the
-    // harmless direction.
+    // Erasures are postponed before the time is trusted. After a failure in between, a retry postpones some erasures
+    // twice. That is safe, whereas an early erasure could not be undone.
     let lag_ms = time.possible_lag_ms();
     let postpone = |tenant: &mut TenantRecord| {
         let waiting = tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0);
@@ -64,8 +65,8 @@ pub async fn confirm_time(
     let majority_ms = agreed_ms()?;
     time.confirm(majority_ms);
     tracing::info!(time_ms = majority_ms, "an operator has confirmed the time");
-    let until_followed = timeout_at(deadline.at(), until_majority_trusts(keys, serving));
-    until_followed.await.map_err(|_| ServiceError::OutcomeUnknown(Uncertainty::Deadline))?;
+    let majority_trusts = timeout_at(deadline.at(), until_majority_trusts(keys, serving));
+    majority_trusts.await.map_err(|_| ServiceError::OutcomeUnknown(Uncertainty::Deadline))?;
     Ok((majority_ms, true))
 }
 
@@ -74,13 +75,13 @@ async fn until_majority_trusts(keys: &Keys, serving: &Serving) {
     let own_id = keys.member.identity().member_id.0;
     loop {
         let voters: Vec<u64> = serving.with_view(|view| view.membership().voter_ids().collect());
-        let mut trusting = 1;
+        let mut trusting_voters = 1;
         for id in voters.iter().filter(|id| **id != own_id) {
             let Ok(mut call) = PeerCall::new(&keys.member, *id, PEER_TIMEOUT) else { continue };
-            trusting +=
+            trusting_voters +=
                 usize::from(call.report_vitals().await.is_ok_and(|vitals| is_trusted(vitals.time_trust())));
         }
-        if trusting > voters.len() / 2 {
+        if trusting_voters > voters.len() / 2 {
             return;
         }
         sleep(POLL_INTERVAL).await;

@@ -1,6 +1,7 @@
-//! Gives names to new tenants, and frees those of removed and erased ones.
+//! Gives names to new tenants, and releases the names of removed and erased tenants. A tenant's *names* are its own name and
+//! its patterns of database names. After a removal they stay refused until they are *released*.
 //!
-//! Invariant: before a name can be used again, no user or role has a right on it that was meant for its former tenant.
+//! Invariant: before a name can be used again, users and roles have lost all rights that were meant for the name's former tenant.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,10 +19,10 @@ use crate::{next_round, note_failure};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// How long after its release the record of an erased tenant still gives its receipt.
+/// How long the record of an erased tenant is kept after the release of its names. A receipt can be issued only from the record.
 const RECEIPT_KEPT_MS: i64 = 366 * DAY_MS;
 
-/// Adds a tenant. Removed tenants that have its name or one of its patterns are released first.
+/// Adds a tenant. First releases the removed tenants that have the new tenant's name or overlap its patterns.
 ///
 /// # Errors
 /// This member doesn't lead; the request is invalid; or a name is that of a present tenant, or of an erased one that is not released.
@@ -31,9 +32,9 @@ pub async fn create(
     request: CreateTenantRequest,
     deadline: &Deadline,
 ) -> Result<Tenant, ServiceError> {
-    let new = NewTenant::check(&backups.keys, serving, request, deadline).await?;
-    let holders = holders(&*store::read(serving)?, new.name(), new.patterns());
-    // Otherwise the creation is refused below, and nobody must lose the way back for nothing.
+    let new_tenant = NewTenant::check(&backups.keys, serving, request, deadline).await?;
+    let holders = holders_of_names(&*store::read(serving)?, new_tenant.name(), new_tenant.patterns());
+    // A released tenant can't be restored. So release the holders only if none of them would make the creation fail anyway.
     if holders.iter().all(|holder| holder.removed_ms != 0 && holder.kept_until_ms <= serving.now_ms()) {
         if let Some(erased) = holders.iter().find(|holder| holder.erasure.is_some()) {
             let why = format!(
@@ -46,11 +47,11 @@ pub async fn create(
             release_record(backups, serving, removed, deadline).await?;
         }
     }
-    new.create(&backups.keys, serving).await
+    new_tenant.create(&backups.keys, serving).await
 }
 
-/// The tenants that are not released, and have this name or overlap one of these patterns.
-fn holders(records: &TenantRecords, name: &str, patterns: &[String]) -> Vec<TenantRecord> {
+/// Returns the tenants that stand in the way of a new tenant: those that are not released, and have `name` or overlap `patterns`.
+fn holders_of_names(records: &TenantRecords, name: &str, patterns: &[String]) -> Vec<TenantRecord> {
     let named = records.named(name).map(|(tenant, _)| tenant).filter(|tenant| tenant.released_ms == 0);
     let mut found = Vec::from_iter(named.cloned());
     let mut others = records.without(name);
@@ -61,7 +62,7 @@ fn holders(records: &TenantRecords, name: &str, patterns: &[String]) -> Vec<Tena
     found
 }
 
-/// Frees the names of a removed or erased tenant. It can no longer be restored then.
+/// Releases the names of a removed or erased tenant. The tenant can't be restored afterwards.
 ///
 /// # Errors
 /// This member doesn't lead, or the tenant is not completely removed.
@@ -74,6 +75,7 @@ pub async fn release(
     release_record(backups, serving, &store::find(serving, name, deadline).await?.0, deadline).await
 }
 
+/// Takes away all rights on the names of `tenant`, and then marks the names as released. A retry completes the work.
 async fn release_record(
     backups: &Backups,
     serving: &Serving,
@@ -99,6 +101,7 @@ async fn release_record(
     Ok(())
 }
 
+/// Refuses the release of a tenant whose removal or erasure is incomplete, or whose writes drivers may still retry.
 fn check_releasable(tenant: &TenantRecord, now_ms: i64) -> Result<(), Refusal> {
     let why = match tenant.erasure {
         _ if tenant.released_ms != 0 => return Ok(()),
@@ -114,7 +117,8 @@ fn check_releasable(tenant: &TenantRecord, now_ms: i64) -> Result<(), Refusal> {
     Err(Refusal::not_now(format!("the tenant's names can't be released yet: {why}")))
 }
 
-/// Deletes the records that nobody needs any more.
+/// Deletes the records of removed tenants that no receipt, cleanup or backup needs any more. Also releases the names of a
+/// removed tenant that never had a key, because there is nothing to restore. Runs on the leader.
 pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Infallible {
     loop {
         let records = next_round(serving).await;
@@ -125,7 +129,7 @@ pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Inf
                     release_record(backups, serving, tenant, &Deadline::after(store::RAFT_LIMIT)).await,
                 );
             } else if serving.trusted_now_ms().is_some_and(|now_ms| is_expired(tenant, now_ms))
-                && !is_in_backups(serving, tenant)
+                && !may_be_in_backups(serving, tenant)
             {
                 note_failure(tenant, store::delete(serving, &tenant.name, *revision).await);
             }
@@ -137,6 +141,7 @@ fn never_had_data(tenant: &TenantRecord) -> bool {
     tenant.key_version == 0 && tenant.erasure.is_none()
 }
 
+/// Whether the record of a released tenant has been kept long enough, and its cleanup is complete.
 fn is_expired(tenant: &TenantRecord, now_ms: i64) -> bool {
     let kept_ms = match tenant.erasure {
         Some(erasure) if erasure.users_ms == 0 => return false,
@@ -149,8 +154,8 @@ fn is_expired(tenant: &TenantRecord, now_ms: i64) -> bool {
         && store::progress(tenant).is_none_or(store::is_complete)
 }
 
-/// While backups have a removed tenant, only its record lets somebody erase it there.
-fn is_in_backups(serving: &Serving, tenant: &TenantRecord) -> bool {
+/// Whether a backup may have data of a removed tenant. The tenant's record must stay until then, because an erasure needs it.
+fn may_be_in_backups(serving: &Serving, tenant: &TenantRecord) -> bool {
     !never_had_data(tenant)
         && !oldest_chain_ms(serving)
             .is_ok_and(|oldest| oldest.is_none_or(|oldest| oldest > tenant.removed_ms))

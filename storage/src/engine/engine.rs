@@ -78,7 +78,7 @@ impl Engine {
             catalogs: Catalogs::new(databases.clone()),
             statistics: Statistics::new(databases.clone()),
             integrity: Integrity::new(databases.clone()),
-            log_archive: LogArchive::new(databases.clone()),
+            log_archive: LogArchive::new(databases.clone(), system.clone()),
             tenants: Tenants::new(
                 databases.clone(),
                 system.clone(),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{
-    ArchivedEntry, ArchivedSection, ArchivedWrap, Command, DroppedDatabase, Effects, Section, TenantRecord,
-    command::Action,
+    ArchivedEntry, ArchivedSection, ArchivedWrap, Command, DetachedCustomData, DroppedDatabase, Effects,
+    Section, TenantRecord, command::Action,
 };
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -14,11 +14,12 @@ use prost::Message;
 use super::{
     apply::{databases_of, kind_of},
     databases::Databases,
+    system::SystemRecords,
 };
 use crate::{
-    engine::records::{ADMIN, SystemKind, detach_wrap},
+    engine::records::{ADMIN, DetachedUser, SystemKind, detach_custom_data, detach_wrap},
     error::StorageError,
-    raft_types::{Entry, LogId, Proposal, wire},
+    raft_types::{Entry, Feature, LogId, Proposal, wire},
 };
 
 /// Entries that must not be purged yet.
@@ -33,13 +34,14 @@ pub struct LogHold {
 /// The committed log as backups read it.
 pub struct LogArchive {
     databases: Arc<Databases>,
+    system: Arc<SystemRecords>,
     /// Entries that backups have not shipped yet.
     hold: Mutex<Option<LogHold>>,
 }
 
 impl LogArchive {
-    pub(super) fn new(databases: Arc<Databases>) -> Self {
-        Self { databases, hold: Mutex::new(None) }
+    pub(super) fn new(databases: Arc<Databases>, system: Arc<SystemRecords>) -> Self {
+        Self { databases, system, hold: Mutex::new(None) }
     }
 
     /// Sets or ends the hold.
@@ -69,11 +71,16 @@ impl LogArchive {
         }
         let entries = self.databases.log().read_present(start..end, budget)?;
         let reaches_back = entries.first().is_some_and(|entry| entry.log_id.index == start);
-        Ok(reaches_back.then(|| entries.iter().map(archived).collect()))
+        // The entry's index decides, so that every leader ships the same bytes, and release 0.3.0 can restore all entries
+        // from before the upgrade.
+        let archive = |entry: &Entry| {
+            Ok(archived(entry, self.system.was_in_force(Feature::DetachedCustomData, entry.log_id.index)?))
+        };
+        reaches_back.then(|| entries.iter().map(archive).collect()).transpose()
     }
 }
 
-fn archived(entry: &Entry) -> ArchivedEntry {
+fn archived(entry: &Entry, detaches_custom_data: bool) -> ArchivedEntry {
     let mut command = match &entry.payload {
         // It was applied, so it can be decoded.
         EntryPayload::Normal(proposal) => proposal.decode().unwrap_or_default(),
@@ -88,11 +95,13 @@ fn archived(entry: &Entry) -> ArchivedEntry {
     };
     let sections = take_user_sections(&mut command);
     let wrap = take_wrap(&mut command);
+    let custom_data =
+        if detaches_custom_data { take_custom_data(&mut command, entry.log_id.index) } else { None };
     let encode = |command: &Command| {
         let payload = EntryPayload::Normal(Proposal::new(command));
         Bytes::from(wire::encode_entry(&Entry { log_id: entry.log_id, payload }))
     };
-    let bytes = if sections.is_empty() && wrap.is_none() {
+    let bytes = if sections.is_empty() && wrap.is_none() && custom_data.is_none() {
         wire::encode_entry(entry).into()
     } else {
         encode(&command)
@@ -115,18 +124,21 @@ fn archived(entry: &Entry) -> ArchivedEntry {
         dropped,
         sections: sections.into_iter().map(archived_section).collect(),
         wrap,
+        custom_data,
     }
 }
 
 /// Rebuilds the entry `log_id` from its `parts` in a backup: the sections of a transaction first, and the rest of the entry last. Parts of
-/// shredded databases may be left out. `complete` gives a tenant's record the wrap that was taken out of it.
+/// shredded databases may be left out. `complete` gives a tenant's record the wrap that was taken out of it, and
+/// `read_custom_data` reads the data that was taken out of a user's record.
 ///
 /// # Errors
-/// A part is malformed, or those of `complete`.
+/// A part is malformed, or those of `complete` and `read_custom_data`.
 pub fn reassemble_entry<E: From<StorageError>>(
     log_id: LogId,
     parts: Vec<Bytes>,
     complete: impl FnOnce(TenantRecord) -> Result<TenantRecord, E>,
+    read_custom_data: impl FnOnce(DetachedCustomData) -> Result<Bytes, E>,
 ) -> Result<Entry, E> {
     let malformed = |source| StorageError::Record { instance: "backup".to_owned(), source };
     let mut commands = Vec::new();
@@ -156,6 +168,12 @@ pub fn reassemble_entry<E: From<StorageError>>(
                 put.value = complete(tenant)?.encode_to_vec().into();
             }
         }
+        Some(Action::PutSystemRecord(put)) if put.kind == SystemKind::User.number() => {
+            if let Some(user) = DetachedUser::decode(&put.id, &put.value) {
+                let custom_data = read_custom_data(user.wanted(log_id.index))?;
+                put.value = user.attach(custom_data);
+            }
+        }
         _ => {}
     }
     Ok(Entry { log_id, payload: EntryPayload::Normal(Proposal::new(&command)) })
@@ -179,4 +197,15 @@ fn take_wrap(command: &mut Command) -> Option<ArchivedWrap> {
     }
     let (rest, _) = detach_wrap(&put.value).filter(|(_, tenant)| tenant.is_wrap_detached)?;
     Some(ArchivedWrap { record: std::mem::replace(&mut put.value, rest.into()) })
+}
+
+/// Takes `customData` out of the change of a user's record in the entry `index`, so that an erasure can destroy the data.
+fn take_custom_data(command: &mut Command, index: u64) -> Option<DetachedCustomData> {
+    let Some(Action::PutSystemRecord(put)) = &mut command.action else { return None };
+    if put.kind != SystemKind::User.number() {
+        return None;
+    }
+    let (rest, detached) = detach_custom_data(put.id.as_bytes(), &put.value, index)?;
+    put.value = rest;
+    Some(detached)
 }

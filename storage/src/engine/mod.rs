@@ -43,8 +43,8 @@ pub(crate) use apply::{Committed, databases_of};
 pub use copies::{Copies, CopyProgress};
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub use databases::{
-    COPY_DIR, DatabaseMap, DatabaseSlot, Databases, LatePin, OPENING_LIMIT, QuotaWaiver, REPAIR_MARKER,
-    ReadSnapshot, SourceSnapshotName, TenantQueue, database_dir, note_of,
+    COPY_DIR, DatabaseMap, DatabaseSlot, Databases, LatePin, OPENING_LIMIT, REPAIR_MARKER, ReadSnapshot,
+    SourceSnapshotName, TenantQueue, database_dir, note_of,
 };
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};
@@ -57,8 +57,9 @@ pub use query::{
 };
 pub use records::{
     ADMIN, ClusterClock, CollectionSummary, RESTORED_BUCKETS_PREFIX, SHREDDING_ORDER, SystemKind,
-    SystemRecord, TEMPORARY_PREFIX, TenantRecords, catalog_entry, detach_stored_wrap, options_document,
-    read_catalog, stored_membership,
+    SystemRecord, TEMPORARY_PREFIX, TenantRecords, catalog_entry, detach_stored_custom_data,
+    detach_stored_wrap, is_staged, options_document, read_catalog, staged_collection, stored_membership,
+    user_tag,
 };
 pub use repairs::{DamagedDatabase, Repairs, ScrubFile};
 pub use restoration::{DatabaseLoader, Restoration};

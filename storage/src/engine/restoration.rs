@@ -2,7 +2,7 @@
 //!
 //! Invariant: the directory is no member's before [`Restoration::finish`] has returned. After a crash, the caller deletes it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -17,7 +17,7 @@ use crate::{
     LogStore, StorageOptions,
     engine::{
         databases::DatabaseSlot,
-        records::{ADMIN, SystemKind, TenantRecords, read_catalog},
+        records::{ADMIN, DetachedUser, SystemKind, TenantRecords, read_catalog, stored_membership},
     },
     error::StorageError,
     instance::{
@@ -36,6 +36,10 @@ pub struct Restoration {
     applied_bytes: AtomicU64,
     /// What `finish` writes instead of the restored records of tenants.
     tenants: Option<TenantRecords>,
+    /// The records of users that have got their `customData` back, by their ids. `finish` writes them.
+    users: Vec<(String, pb::SystemRecord)>,
+    /// The values of the [`SystemKind::TenantPolicy`] records that `finish` adds or replaces, by their ids.
+    policy_records: BTreeMap<String, Vec<u8>>,
 }
 
 /// A database that receives its keys and values.
@@ -58,7 +62,13 @@ impl Restoration {
     /// The disk fails.
     pub fn begin(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
         let engine = Engine::new(options, keyring, &LogStore::open(options, keyring)?);
-        Ok(Self { engine, applied_bytes: AtomicU64::new(0), tenants: None })
+        Ok(Self {
+            engine,
+            applied_bytes: AtomicU64::new(0),
+            tenants: None,
+            users: Vec::new(),
+            policy_records: BTreeMap::new(),
+        })
     }
 
     /// For reads of what is restored so far.
@@ -193,6 +203,49 @@ impl Restoration {
         Ok(())
     }
 
+    /// Has [`Restoration::finish`] add or replace the [`SystemKind::TenantPolicy`] record `id`.
+    pub fn put_policy_record(&mut self, id: String, value: Vec<u8>) {
+        self.policy_records.insert(id, value);
+    }
+
+    /// The ids of the members that the backed-up replica set had in the restored state.
+    ///
+    /// # Errors
+    /// The record of the membership is unreadable.
+    pub fn member_ids(&self) -> Result<Vec<u64>, StorageError> {
+        let admin = self.engine.databases().admin()?;
+        Ok(stored_membership(&admin)?.membership().nodes().map(|(id, _)| *id).collect())
+    }
+
+    /// Has [`Restoration::finish`] give the restored users their `customData`, which backups store separately. `read`
+    /// fills in the data of each version that it is given, and keeps their order. Returns the number of users whose data
+    /// `read` has left empty.
+    ///
+    /// # Errors
+    /// Those of `read`; a record is unreadable.
+    pub fn attach_custom_data<E: From<StorageError>>(
+        &mut self,
+        read: impl FnOnce(Vec<pb::DetachedCustomData>) -> Result<Vec<pb::DetachedCustomData>, E>,
+    ) -> Result<usize, E> {
+        let mut users = Vec::new();
+        let mut wanted = Vec::new();
+        for (id, record) in self.engine.system().records(SystemKind::User)? {
+            if let Some(user) = DetachedUser::decode(&id, &record.value) {
+                wanted.push(user.wanted(record.revision));
+                users.push((id, user));
+            }
+        }
+        let found = read(wanted)?;
+        assert_eq!(found.len(), users.len(), "each user gets an answer");
+        let lacking = found.iter().filter(|version| version.data.is_empty()).count();
+        for ((id, user), version) in users.into_iter().zip(found) {
+            let value = user.attach(version.data);
+            self.users
+                .push((id, pb::SystemRecord { format: wire::FORMAT, revision: version.revision, value }));
+        }
+        Ok(lacking)
+    }
+
     /// Adds the records of tenants that differ from the restored ones to the changes of the entry `index`.
     fn write_tenants(&self, batch: &mut Changes, index: u64) -> Result<(), StorageError> {
         let restored = self.engine.system().tenants()?;
@@ -270,6 +323,14 @@ impl Restoration {
             pb::SystemRecord { format: wire::FORMAT, revision: index, value: origin.to_owned().into() };
         batch.put(Key::system(SystemKind::Backup.number(), UNACCEPTED_RESTORE), stored.encode_to_vec());
         self.write_tenants(&mut batch, index)?;
+        for (record_id, stored) in &self.users {
+            batch.put(Key::system(SystemKind::User.number(), record_id), stored.encode_to_vec());
+        }
+        for (id, value) in &self.policy_records {
+            let stored =
+                pb::SystemRecord { format: wire::FORMAT, revision: index, value: value.clone().into() };
+            batch.put(Key::system(SystemKind::TenantPolicy.number(), id), stored.encode_to_vec());
+        }
         for database in lacking {
             engine.databases().name(*database).iter().for_each(|name| batch.delete(Key::database(name)));
             engine.databases().end_database(*database, &id)?;

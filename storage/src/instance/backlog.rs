@@ -113,8 +113,7 @@ impl Backlog {
         files.remove(self.stored.files)?;
         let file = files.encrypted_files().create(&files.path(self.stored.files))?;
         for part in &self.unstored {
-            file.append(&(part.encoded_len() as u32).to_be_bytes())?;
-            file.append(&part.encode_to_vec())?;
+            file.append(&framed(part))?;
         }
         // Planted: it counts as durable.
         if !planted!(TenantBacklogUnsynced) {
@@ -184,6 +183,22 @@ impl BacklogFiles {
         Ok(())
     }
 
+    /// Copies the first `count` files to `target`, under the keys of `target`, and makes the copies durable. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails, or a file is damaged.
+    pub fn copy_to(&self, target: &Self, count: u32) -> Result<(), StorageError> {
+        for number in 0..count {
+            create_dirs(&*target.disk, &target.dir)?;
+            let copy = target.encrypted_files().create(&target.path(number))?;
+            self.read(number, |part| Ok(copy.append(&framed(part))?))?;
+            copy.sync()?;
+            copy.close()?;
+            target.disk.sync_dir(&target.dir).map_err(|error| StorageError::io("sync a backlog", error))?;
+        }
+        Ok(())
+    }
+
     /// Deletes a file, if it exists.
     ///
     /// # Errors
@@ -214,6 +229,15 @@ impl BacklogFiles {
     fn encrypted_files(&self) -> Files {
         Files::new(self.disk.clone(), self.keys.clone())
     }
+}
+
+/// Encodes a part as it is stored in a file: its length, and then its bytes.
+fn framed(part: &BacklogPart) -> Vec<u8> {
+    let length = part.encoded_len();
+    let mut bytes = Vec::with_capacity(size_of::<u32>() + length);
+    bytes.extend_from_slice(&(length as u32).to_be_bytes());
+    part.encode(&mut bytes).expect("a vector grows as needed");
+    bytes
 }
 
 fn end_of(part: &BacklogPart) -> u64 {

@@ -69,10 +69,10 @@ pub enum Feature {
     Foundings,
     /// Members report their clocks, disks and priorities to each other.
     Vitals,
-    /// A ledger lists every member and every store that has held tenants' keys.
-    KeyLedger,
     /// A restore of a tenant records its copies and its undo point.
     PrivateRestores,
+    /// Users' `customData` is in objects of its own in backups, which an erasure destroys.
+    DetachedCustomData,
 }
 
 impl Feature {
@@ -95,7 +95,7 @@ impl Feature {
             | Self::StoredVotes
             | Self::Buckets => 12,
             Self::TenantLifecycle | Self::Copies | Self::Search => 13,
-            Self::Foundings | Self::Vitals | Self::KeyLedger | Self::PrivateRestores => 14,
+            Self::Foundings | Self::Vitals | Self::PrivateRestores | Self::DetachedCustomData => 14,
         }
     }
 }

@@ -121,7 +121,9 @@ impl KeyMaintenance {
         self.purge_drops().await?;
         self.rewrite_log().await?;
         self.blocking(|engine| {
-            engine.keys().shred_replaced_records()?;
+            engine
+                .keys()
+                .shred_replaced_records(|changed_at| engine.tenants().drop_former_keys(changed_at))?;
             engine.keys().rewrite_databases()
         })
         .await

@@ -20,7 +20,7 @@ use crate::{
     encrypted_fs::KeySource,
     engine::{Engine, database_dir},
     error::StorageError,
-    instance::{FixedKey, Loader, NoKeys, Opener, opener::remove_tree},
+    instance::{BacklogFiles, FixedKey, Loader, NoKeys, Opener, opener::remove_tree},
     log::LogDirectory,
     raft_types::FEATURE,
     snapshot::DatabaseDigest,
@@ -125,9 +125,19 @@ fn copy_all(
     };
     let generation = options.generation_dir(change.generation().0);
     let slots = engine.databases().slots();
-    for id in slots.iter().map(|slot| slot.id()) {
-        let instance = engine.databases().instance(id)?;
+    for slot in slots {
+        let id = slot.id();
         let dir = generation.join(database_dir(id));
+        // A member without encryption takes no tenant's key, so all that it has of a tenant's database is the backlog.
+        if let Some(lock) = slot.lock().filter(|_| !old.encryption_enabled()) {
+            go_on(stopped)?;
+            let files = lock.backlog().note().files;
+            let target =
+                BacklogFiles { disk: options.disk.clone(), keys: Some(keys(KeyOwner::Database(id))), dir };
+            engine.databases().backlog_files(id).copy_to(&target, files)?;
+            continue;
+        }
+        let instance = engine.databases().instance(id)?;
         let pinned = instance.pin()?;
         let source = pinned.iterate(None, None, true);
         copy(&opener, &dir, keys(KeyOwner::Database(id)), source, stopped)

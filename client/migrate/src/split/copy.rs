@@ -58,6 +58,7 @@ impl Migration {
                 copy.counted_in = Some(home);
             }
             self.open_places(router, parts.keys()).await?;
+            parts.retain(|database, _| !self.places.is_set_aside(database));
             // A duplicate is from an earlier try, and has an event if it has changed since.
             let insert = in_parallel(&parts, PARALLEL, async |(database, part)| {
                 self.insert(&name.within(database), part).await
@@ -77,6 +78,9 @@ impl Migration {
         let Some((database, earlier)) = copy.counted_in.as_ref().zip(copy.copied.checked_sub(1)) else {
             return Ok(None);
         };
+        if self.places.is_set_aside(database) {
+            return Ok(None);
+        }
         let find = doc! {
             "find": &copy.name.collection, "sort": { "_id": 1 }, "skip": earlier as i64, "limit": 1, "projection": { "_id": 1 },
         };

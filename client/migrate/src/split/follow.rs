@@ -95,6 +95,7 @@ impl Migration {
                 self.delete_strays(name, &doubtful, &homes, &mut locator).await?;
             }
             self.open_places(router, parts.keys()).await?;
+            parts.retain(|database, _| !self.places.is_set_aside(database));
             for (key, home) in &homes {
                 self.places.number_of(home).into_iter().for_each(|place| locator.note(key, place));
             }

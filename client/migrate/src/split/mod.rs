@@ -4,6 +4,8 @@
 //! | --- | --- |
 //! | `names` | from the value of the field to the name of a database |
 //! | `places` | the databases of the target that belong to the migration |
+//! | `owners` | whether a database would fall to another customer's tenant |
+//! | `set_aside` | going on without the tenants that refuse requests |
 //! | `copy`, `follow` | bringing each document to its place |
 //! | `survey` | what `check` says about the tenants |
 //!
@@ -13,7 +15,9 @@
 mod copy;
 mod follow;
 mod names;
+mod owners;
 mod places;
+mod set_aside;
 mod survey;
 
 use std::collections::BTreeSet;

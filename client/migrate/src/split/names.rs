@@ -2,6 +2,8 @@
 //!
 //! Invariant: different texts get different names.
 
+use std::ops::Range;
+
 use bson::RawBsonRef;
 use bson::spec::BinarySubtype;
 use coffer_document::validate_database_name;
@@ -58,6 +60,11 @@ impl Template {
             .strip_prefix(&self.prefix)
             .and_then(|rest| rest.strip_suffix(&self.suffix))
             .is_some_and(|name| !name.is_empty())
+    }
+
+    /// The bytes of `database` that are the tenant's name; `None` if the template doesn't give such a database.
+    pub fn locate_name(&self, database: &str) -> Option<Range<usize>> {
+        self.matches(database).then(|| self.prefix.len()..database.len() - self.suffix.len())
     }
 
     /// As `--include` takes it.

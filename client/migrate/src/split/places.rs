@@ -12,9 +12,10 @@ use super::{MAX_TENANTS, PARALLEL, Router};
 use crate::catalog::{Catalog, Namespace};
 use crate::collections::in_parallel;
 use crate::documents::{Found, Key};
+use crate::error::{TENANT_REFUSALS, unless};
 use crate::server::Time;
 use crate::target::state::{self, Place, State};
-use crate::{Error, Finding, Migration};
+use crate::{Error, Finding, Migration, Verdict};
 
 /// Documents without a tenant that are counted in each collection.
 const MAX_COUNTED: usize = 10_000;
@@ -22,10 +23,12 @@ const MAX_COUNTED: usize = 10_000;
 /// What a process knows of the places of a split.
 #[derive(Default)]
 pub(crate) struct Places {
-    /// The databases that have all collections. The list only grows at its end.
+    /// The databases that have all collections. Between two calls of `load_places`, the list only grows at its end.
     ready: RefCell<Vec<String>>,
     /// The position of each in that list.
     numbers: RefCell<BTreeMap<String, usize>>,
+    /// The databases whose documents are skipped, because their tenants refuse requests.
+    pub(super) set_aside: RefCell<BTreeSet<String>>,
     /// The shared collections, as they were last read. A new place gets them all.
     pub shared: RefCell<Catalog>,
     /// Collections that are copied at once meet the same new tenants.
@@ -47,7 +50,21 @@ impl Places {
         self.numbers.borrow().get(database).copied()
     }
 
-    fn add(&self, database: String) {
+    pub(super) fn is_set_aside(&self, database: &str) -> bool {
+        self.set_aside.borrow().contains(database)
+    }
+
+    /// Takes the databases that are set aside off the list of ready ones, which gives the others new numbers.
+    fn remove_set_aside(&self) {
+        let ready = self.ready.take();
+        self.numbers.take();
+        ready
+            .into_iter()
+            .filter(|database| !self.is_set_aside(database))
+            .for_each(|database| self.add(database));
+    }
+
+    pub(super) fn add(&self, database: String) {
         if self.number_of(&database).is_none() {
             self.numbers.borrow_mut().insert(database.clone(), self.count());
             self.ready.borrow_mut().push(database);
@@ -68,10 +85,14 @@ impl Migration {
     pub(crate) async fn load_places(&self) -> Result<(), Error> {
         let Some(router) = &self.router else { return Ok(()) };
         let databases = match state::read(&self.target).await? {
-            Some(_) => self.target.ready_places().await?,
+            Some(state) => {
+                self.places.set_aside.replace(state.set_aside);
+                self.target.ready_places().await?
+            }
             None => self.target.databases().await?.into_iter().filter(|name| router.fills(name)).collect(),
         };
         databases.into_iter().for_each(|database| self.places.add(database));
+        self.places.remove_set_aside();
         Ok(())
     }
 
@@ -121,13 +142,16 @@ impl Migration {
         Ok(found)
     }
 
-    /// Makes sure that these databases belong to the migration, and have all collections.
+    /// Makes sure that these databases belong to the migration, and have all collections. A database whose tenant refuses
+    /// requests is set aside instead.
     pub(super) async fn open_places(
         &self,
         router: &Router,
         databases: impl Iterator<Item = &String>,
     ) -> Result<(), Error> {
-        let is_new = |database: &&String| self.places.number_of(database).is_none();
+        let is_new = |database: &&String| {
+            self.places.number_of(database).is_none() && !self.places.is_set_aside(database)
+        };
         let mut new = BTreeSet::from_iter(databases.filter(is_new));
         if new.is_empty() {
             return Ok(());
@@ -142,18 +166,36 @@ impl Migration {
         }
         let state = self.target.state().await?;
         let shared = self.places.shared.borrow().clone();
-        in_parallel(new, PARALLEL, async |database| self.open_place(router, database, &state, &shared).await)
-            .await
-            .map(drop)
+        let open = async |database: &String| {
+            let opened = unless(&TENANT_REFUSALS, self.open_place(router, database, &state, &shared).await)?;
+            opened.iter().for_each(|()| self.places.add(database.clone()));
+            Ok(opened.is_none().then(|| database.clone()))
+        };
+        let refusing = BTreeSet::from_iter(in_parallel(new, PARALLEL, open).await?.into_iter().flatten());
+        if refusing.is_empty() { Ok(()) } else { self.set_aside(refusing).await }
     }
 
-    async fn open_place(
+    /// Refuses a database that may be another customer's, and shows the operator any other remark about its tenant.
+    async fn require_own_tenant(&self, router: &Router, database: &str) -> Result<(), Error> {
+        match router.check_owner(&self.target, database).await? {
+            Some((Verdict::Blocks, why)) => {
+                return Err(Error::Refused(format!("database {database}: {why}")));
+            }
+            Some((_, note)) => self.notice(format!("database {database}: {note}")),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Records `database` as the migration's own, and gives it empty copies of the `shared` collections.
+    pub(super) async fn open_place(
         &self,
         router: &Router,
         database: &str,
         state: &State,
         shared: &Catalog,
     ) -> Result<(), Error> {
+        self.require_own_tenant(router, database).await?;
         let taken = self.target.namesakes(database, shared).await?;
         if !self.target.has_place(database).await? {
             if let Some(why) = taken.iter().find_map(|name| state.refusal_to_replace(name)) {
@@ -169,6 +211,8 @@ impl Migration {
                 .create_collection(&name.within(database), &definition.without_limits().options)
                 .await?;
         }
+        // A target of release 0.3.0 names the tenant of a sign-up only now.
+        self.require_own_tenant(router, database).await?;
         if self.target.is_coffer
             && database != router.shared
             && self.target.tenant_key(database).await?.is_none()
@@ -178,9 +222,7 @@ impl Migration {
                     .to_owned(),
             );
         }
-        self.target.save_place(&Place { database: database.to_owned(), is_ready: true }).await?;
-        self.places.add(database.to_owned());
-        Ok(())
+        self.target.save_place(&Place { database: database.to_owned(), is_ready: true }).await
     }
 }
 

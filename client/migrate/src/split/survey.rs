@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bson::doc;
 
 use super::names::text_of;
-use super::{MAX_TENANTS, Router, WITHOUT_EVENTS};
+use super::{MAX_TENANTS, PARALLEL, Router, WITHOUT_EVENTS};
 use crate::catalog::{Catalog, Namespace};
-use crate::check::{Item, Verdict, blocks, item};
+use crate::check::{Item, Remark, Verdict, blocks, item};
+use crate::collections::in_parallel;
 use crate::definition::{Kind, whole};
+use crate::error::{TENANT_REFUSALS, unless};
 use crate::target::state::State;
 use crate::{Error, Server};
 
@@ -59,25 +61,44 @@ impl Router {
             None => BTreeSet::new(),
         };
         let rest = (has_rest && self.moves_rest).then_some((&self.shared, None));
-        for (database, value) in tenants.iter().map(|(database, value)| (database, Some(value))).chain(rest) {
-            let mut obstacle = self
-                .handed_over
-                .contains(database)
-                .then(|| "an earlier split has moved this tenant".to_owned());
-            if let Some((target, state)) = target.zip(state).filter(|_| existing.contains(database)) {
-                obstacle = obstacle.or(target
-                    .namesakes(database, catalog)
-                    .await?
-                    .iter()
-                    .find_map(|name| state.refusal_to_replace(name)));
+        let describe = async |(database, value): (&String, Option<&String>)| {
+            let mut remarks = Vec::new();
+            if self.handed_over.contains(database) {
+                remarks.extend(blocks("an earlier split has moved this tenant"));
             }
-            let derived = value.filter(|value| !self.template.is_name(value));
-            let derived = derived.map(|value| {
+            if let Some(target) = target {
+                let state = state.filter(|_| existing.contains(database));
+                let found = unless(&TENANT_REFUSALS, self.inspect(target, database, catalog, state).await)?;
+                let waits =
+                    "its tenant refuses requests now: `run` goes on without it, but `finish` needs it";
+                remarks.extend(found.unwrap_or_else(|| vec![(Verdict::Changes, waits.to_owned())]));
+            }
+            remarks.extend(value.filter(|value| !self.template.is_name(value)).map(|value| {
                 (Verdict::Changes, format!("it is for the value \"{value:.200}\", which is no valid name"))
-            });
-            items.push(item("database", database, obstacle.map_or(derived, blocks)));
-        }
+            }));
+            Ok(item("database", database, combined(remarks)))
+        };
+        let databases = tenants.iter().map(|(database, value)| (database, Some(value))).chain(rest);
+        let mut described = in_parallel(databases, PARALLEL, describe).await?;
+        described.sort_by(|one, other| one.name.cmp(&other.name));
+        items.extend(described);
         Ok(items)
+    }
+
+    /// Returns the remarks about a database of the target. With `state`, its collections must not be in the way either.
+    async fn inspect(
+        &self,
+        target: &Server,
+        database: &str,
+        catalog: &Catalog,
+        state: Option<&State>,
+    ) -> Result<Vec<(Verdict, String)>, Error> {
+        let mut remarks = Vec::from_iter(self.check_owner(target, database).await?);
+        if let Some(state) = state {
+            let taken = target.namesakes(database, catalog).await?;
+            remarks.extend(taken.iter().find_map(|name| state.refusal_to_replace(name)).and_then(blocks));
+        }
+        Ok(remarks)
     }
 
     /// Adds the tenants of a collection that move. Returns a note if it has documents without one.
@@ -114,4 +135,13 @@ impl Router {
         }
         Ok(example.map(|example| self.action_for_rest(&without_tenant.to_string(), &example)))
     }
+}
+
+/// Returns the first remark that blocks, or else all remarks in one.
+fn combined(mut remarks: Vec<(Verdict, String)>) -> Remark {
+    if let Some(first) = remarks.iter().position(|(verdict, _)| *verdict == Verdict::Blocks) {
+        return Some(remarks.swap_remove(first));
+    }
+    let notes = Vec::from_iter(remarks.into_iter().map(|(_, note)| note));
+    (!notes.is_empty()).then(|| (Verdict::Changes, notes.join("; ")))
 }

@@ -168,7 +168,8 @@ impl Target {
         }
         let command = kind.command(&to.collection, batch);
         let place = self.place_of(&to.database, &command);
-        write_errors(&place, &self.outside_transaction(&fence, &to.database, command).await?)
+        let reply = self.outside_transaction(&fence, &to.database, command).await?;
+        write_errors(&place, &reply).map_err(|error| self.note_refusal(&to.database, error))
     }
 
     /// Changes the migration's own records without a fence, on a majority.

@@ -41,6 +41,9 @@ pub struct State {
     /// The migrations before this one.
     #[serde(default)]
     pub finished: Vec<Finished>,
+    /// The databases of a split whose documents are skipped, because their tenants refuse requests.
+    #[serde(default)]
+    pub set_aside: BTreeSet<String>,
     #[serde(flatten)]
     pub ownership: Ownership,
 }

@@ -22,6 +22,7 @@ impl Pass<'_> {
     ) -> Result<(), Error> {
         let migration = self.migration;
         migration.load_places().await?;
+        migration.require_none_set_aside()?;
         let present = migration
             .target
             .catalog(&migration.places.databases().into_iter().collect(), &router.in_target())

@@ -8,7 +8,7 @@ use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::tenants::store;
 use coffer_proto::internal::v1::{GrantedRole, TenantRecord};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
-use coffer_storage::{Feature, TenantRecords};
+use coffer_storage::{Feature, TenantRecords, user_tag};
 use tokio::time::timeout_at;
 
 use super::check::changed;
@@ -17,6 +17,9 @@ use crate::access::Access;
 use crate::roles::owns_key;
 use crate::tenant_scope::{scoped_tenant, tenant_scope};
 use crate::users::{UserName, Users};
+
+/// How many dropped users a tenant's record lists. They take half of the 64 KiB that a record can have.
+const MAX_DROPPED_USERS: usize = 4000;
 
 /// Refuses new grants that would give nothing now, or something to a later tenant of the same name.
 pub(super) fn check_new_grants(serving: &Serving, before: &Users, after: &Users) -> Result<(), ServiceError> {
@@ -82,6 +85,7 @@ pub async fn forget_tenant(
     let is_its_name =
         |name: &str| TenantRecords::covers(&tenant, name) && serving.engine.databases().id(name).is_none();
     let after = without_rights_on(&before, |database| database == scope || is_its_name(database));
+    note_dropped_users(&serving, &tenant, &before, &after).await?;
     let records = Record::differences(&before, &after);
     let count = records.len();
     for record in records {
@@ -96,6 +100,28 @@ pub async fn forget_tenant(
         access.keys.audit.record(event);
     }
     Ok(())
+}
+
+/// Lists the users that `after` lacks in the tenant's record, so that an erasure finds their `customData` in the backups. This
+/// must precede their drop, after which a retry would not know them.
+async fn note_dropped_users(
+    serving: &Serving,
+    tenant: &TenantRecord,
+    before: &Users,
+    after: &Users,
+) -> Result<(), ServiceError> {
+    let dropped = before.by_name.iter().filter(|(name, _)| !after.by_name.contains_key(name));
+    let tags = BTreeSet::from_iter(dropped.map(|(_, user)| user_tag(user)));
+    if tags.is_empty() || !serving.features().has(Feature::DetachedCustomData) {
+        return Ok(());
+    }
+    let note = |tenant: &mut TenantRecord| {
+        let listed = BTreeSet::from_iter(tenant.dropped_users.iter().copied());
+        tenant.dropped_users.extend(tags.difference(&listed));
+        tenant.dropped_users.truncate(MAX_DROPPED_USERS);
+        Ok(())
+    };
+    store::edit(serving, tenant, note).await.map(drop)
 }
 
 fn without_rights_on(before: &Users, is_meant: impl Fn(&str) -> bool) -> Users {

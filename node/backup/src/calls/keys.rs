@@ -1,4 +1,5 @@
-//! Which customer keys backups need; rewraps; and the destruction of a dropped database's keys.
+//! The calls about the keys of backups. They list the customer keys that backups need, move chains to another customer key,
+//! and destroy the keys of a dropped database.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use crate::leader::needed_keys::needed;
 use crate::leader::{tenant_wraps, wanted_cmk};
 use crate::record::{self, edit, open_chains, require_store};
 
-/// The customer keys that backups need. They come from the record, so a store that can't be listed hides none.
+/// Lists and checks the customer keys that backups need. The list comes from the record of backups, so a store that can't be
+/// listed hides no key.
 ///
 /// # Errors
 /// This member does not lead.
@@ -65,7 +67,7 @@ pub async fn list_keys(backups: &Arc<Backups>, deadline: &Deadline) -> Result<Li
     .await
 }
 
-/// Says if a chain still needs former keys of tenants, or older versions of their keys. Blocks.
+/// Returns a warning if `chain` still needs a tenant's former customer key, or an older version of that key. Blocks.
 fn outdated_wraps(
     backups: &Backups,
     record: &BackupRecord,
@@ -117,8 +119,8 @@ fn check_key(backups: &Backups, record: &BackupRecord, catalog: &Catalog, cmk: &
     check
 }
 
-/// Moves closed chains to another customer key, and tenants to the newest version of their own key. After a failure, the same
-/// call continues.
+/// Moves closed chains to another customer key, and tenants to the newest version of their own key. After a failure,
+/// repeating the call continues the work.
 ///
 /// # Errors
 /// This member does not lead, or KMS or a store fails.
@@ -138,7 +140,8 @@ pub async fn rewrap(
             .ok_or_else(|| invalid("the replica set has no customer key: use --to ARN"))?,
         arn => parse(arn)?,
     };
-    // Other services can retire a key's old versions, and a rewrap moves to the newest.
+    // Services other than AWS can retire a key's old versions, so a rewrap under the same key is useful there: it moves to the
+    // newest version.
     if to.as_arn().is_some() && is_same_key(&from, &to.to_string()) {
         return Err(invalid("both ARNs are of the same key"));
     }
@@ -147,11 +150,11 @@ pub async fn rewrap(
     let _turn = take_turn(backups, deadline).await?;
     let shared = backups.clone();
     let record = record::latest(&serving).await?;
-    let under: Vec<_> =
+    let chains_under_key: Vec<_> =
         record.chains.iter().filter(|chain| is_same_key(&chain.cmk_arn, &from)).cloned().collect();
     let catalog = blocking(move || shared.catalog(&record)).await?;
     let mut answer = RewrapBackupsResponse { chains: 0, warnings };
-    for chain in under {
+    for chain in chains_under_key {
         match catalog.chains.iter().find(|listed| listed.head.id == chain.id) {
             Some(listed) if chain.open.is_none() => {
                 answer.warnings.extend(rewrap_chain(backups, &serving, listed.clone(), to.clone()).await?);
@@ -169,7 +172,8 @@ pub async fn rewrap(
     Ok(answer)
 }
 
-/// Does now what the leader would do by itself for the tenants under `key`. Returns warnings.
+/// Rewraps the keys of the tenants whose customer key is `key`, and copies the new wraps into all chains. The leader would do both
+/// in the background later. Returns warnings about what has failed.
 async fn rewrap_tenants(backups: &Arc<Backups>, serving: &Serving, key: &str) -> Result<Vec<String>> {
     let mut warnings = rewrap_all(&backups.keys, serving, key).await?;
     for error in tenant_wraps::copy_all(backups, serving).await {
@@ -178,7 +182,10 @@ async fn rewrap_tenants(backups: &Arc<Backups>, serving: &Serving, key: &str) ->
     Ok(warnings)
 }
 
-/// The record names the new key before the store does, and the old one until the store no longer needs it.
+/// Wraps the key of a closed chain with the customer key `to`. Returns a warning if the former wrap could not be deleted.
+///
+/// The record of backups names the new key before the store has the new wrap, and the old key until then. So the chain opens
+/// after a failure at any step.
 async fn rewrap_chain(
     backups: &Arc<Backups>,
     serving: &Serving,
@@ -194,7 +201,7 @@ async fn rewrap_chain(
         });
         changed.await.map(|(record, ())| record)
     };
-    // An earlier rewrap may have got as far as the store.
+    // An interrupted rewrap may have stored its new head without updating the record.
     let stored = listed.head.cmk().map(ToString::to_string).unwrap_or_default();
     let version = listed.head.version;
     let record = change(&|chain| {
@@ -249,7 +256,7 @@ pub async fn shred(
     let turn = take_turn(backups, deadline).await?;
     let record = record::latest(&serving).await?;
     require_store(&record)?;
-    // Both would store more of it, under new keys.
+    // A running backup, or log entries that are shipped later, would store more of the database under new keys.
     if let Some(job) = record.job.as_ref().filter(|job| !job.test) {
         return Err(refuse(format!("backup {} is running: retry when it is done", job.id)));
     }
@@ -264,7 +271,7 @@ pub async fn shred(
         let catalog = backups.catalog(&record)?;
         let _turn = turn;
         let chains = open_all(&backups, &record, &catalog)?;
-        let mut ids = named(&chains, &name)?;
+        let mut ids = database_ids_named(&chains, &name)?;
         ids.retain(|id| {
             !live.contains(&DatabaseId(*id)) && engine.databases().name(DatabaseId(*id)).is_none()
         });
@@ -288,6 +295,8 @@ pub async fn shred(
     .await
 }
 
+/// Unwraps the keys of all chains in `record`, in their order. Fails unless every chain opens, because a database is shredded
+/// either in all chains or in none.
 fn open_all<'a>(
     backups: &Backups,
     record: &BackupRecord,
@@ -307,8 +316,8 @@ fn open_all<'a>(
     record.chains.iter().map(open).collect()
 }
 
-/// The ids of the databases that had this name.
-fn named(chains: &[(Chain, &ListedChain)], name: &str) -> Result<BTreeSet<u64>> {
+/// Returns the ids of all databases that had `name` in any backup or shipped segment.
+fn database_ids_named(chains: &[(Chain, &ListedChain)], name: &str) -> Result<BTreeSet<u64>> {
     let mut ids = BTreeSet::new();
     for (chain, listed) in chains {
         ids.extend(
@@ -326,6 +335,7 @@ fn named(chains: &[(Chain, &ListedChain)], name: &str) -> Result<BTreeSet<u64>> 
     Ok(ids)
 }
 
+/// Refuses if an object lock still protects a key of one of the databases `ids`. `chains` are in the order of `record.chains`.
 fn check_unlocked(
     record: &BackupRecord,
     chains: &[(Chain, &ListedChain)],

@@ -1,6 +1,6 @@
-//! Says whether a customer key, or its older versions, can be retired without losing data.
+//! Checks whether a customer key, or its older versions, can be retired without losing data.
 //!
-//! Invariant: whatever can't be checked counts as needing the key.
+//! Invariant: a member, tenant or chain that can't be checked counts as needing the key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,23 +21,25 @@ use crate::error::{Result, blocking};
 use crate::leader::tenant_wraps;
 use crate::record::{self, standby_of};
 
-/// Most obstacles in a response.
+/// The most obstacles that a response lists.
 const MAX_OBSTACLES: usize = 100;
 
+/// The advice for a wrap that is not under the newest version of its customer key.
 const REWRAP: &str = "run `coffer backup rewrap --from KEY`";
 
-/// One check, and what it has found so far.
+/// A running check of one customer key, with the obstacles to its retirement that were found so far.
 struct Retirement {
     backups: Arc<Backups>,
     key: KeyName,
     only_old_versions: bool,
-    /// The key's newest version, if only older ones are to be retired, and the replica set's own login has read it.
+    /// The key's newest version, which stays in use. `None` if the whole key is to be retired, or if the replica set's own login
+    /// has not read the version.
     kept_version: Option<String>,
     tenants: Arc<TenantRecords>,
     obstacles: Vec<String>,
 }
 
-/// Checks the members, the tenants and every chain of backups.
+/// Checks whether any member, tenant or chain of backups still needs the customer key in `request`.
 ///
 /// # Errors
 /// This member does not lead, the name is malformed, or the key has no versions to retire.
@@ -99,12 +101,12 @@ impl Retirement {
         self.is_key(&tenant.key) || tenant.former_keys.iter().any(|former| self.is_key(&former.key))
     }
 
-    /// Whether a wrap of the replica set under this version of the key would still be readable.
-    fn keeps(&self, version: Option<&str>) -> bool {
+    /// Whether a wrap of a member or a chain under `version` of the key could still be unwrapped after the retirement.
+    fn keeps_version(&self, version: Option<&str>) -> bool {
         version.is_some() && version == self.kept_version.as_deref()
     }
 
-    fn add(&mut self, holder: &str, advice: &str) {
+    fn add_obstacle(&mut self, holder: &str, advice: &str) {
         let need = if self.only_old_versions { "may need an older version" } else { "needs the key" };
         self.obstacles.push(format!("{holder} {need}: {advice}"));
     }
@@ -126,25 +128,25 @@ impl Retirement {
             }
             let holder = format!("the tenant {}", tenant.name);
             if !self.only_old_versions {
-                self.add(&holder, "move it to another key with `coffer tenant set-key`");
+                self.add_obstacle(&holder, "move it to another key with `coffer tenant set-key`");
             } else if tenant.key_version > 0 {
                 match is_wrap_stale(&self.backups.keys, tenant).await {
                     Ok(false) => {}
-                    Ok(true) => self.add(&holder, REWRAP),
-                    Err(error) => self.add(&holder, &error.to_string()),
+                    Ok(true) => self.add_obstacle(&holder, REWRAP),
+                    Err(error) => self.add_obstacle(&holder, &error.to_string()),
                 }
             }
         }
         Ok(())
     }
 
-    /// Uses the members' stored reports, which cover members that are down too.
+    /// Checks the wraps of the members' master keys. Uses the members' stored reports, which also cover members that are down.
     fn check_members(&mut self, serving: &Serving) -> Result<()> {
         let access = &self.backups.keys.access;
         if !self.only_old_versions
             && access.cmk().iter().chain(&access.standby()).any(|key| key.is_same_key(&self.key))
         {
-            self.add("the replica set", "replace its customer key or standby key first");
+            self.add_obstacle("the replica set", "replace its customer key or standby key first");
         }
         let stored = serving.engine.system().records(SystemKind::MemberKeys)?.into_iter();
         let reports = stored.filter_map(|(_, stored)| MemberKeysRecord::decode(stored.value).ok());
@@ -160,8 +162,8 @@ impl Retirement {
                 (&report.cmk_arn, &report.key_material_id),
                 (&report.standby_key, &report.standby_material_id),
             ];
-            if wraps.iter().any(|(key, version)| self.is_key(key) && !self.keeps(Some(version))) {
-                self.add(
+            if wraps.iter().any(|(key, version)| self.is_key(key) && !self.keeps_version(Some(version))) {
+                self.add_obstacle(
                     &format!("member {id}"),
                     "a running member follows a new key or version by itself; see `coffer keys progress`",
                 );
@@ -170,13 +172,14 @@ impl Retirement {
         Ok(())
     }
 
+    /// Checks the wraps of a chain's own key, which are in the chain's head.
     fn check_head(&mut self, record: &BackupRecord, chain: &ChainRecord) -> Result<()> {
         let is_standby = standby_of(record, chain.id).is_some_and(|standby| self.is_key(&standby.key));
         if !is_standby && !self.is_key(&chain.cmk_arn) && !self.is_key(&chain.rewrap_cmk_arn) {
             return Ok(());
         }
         let head = self.backups.place(record, chain)?.head(chain.version)?;
-        if !self.keeps(head.key_material_id(&self.key)) {
+        if !self.keeps_version(head.key_material_id(&self.key)) {
             let advice = match chain.open {
                 _ if is_standby => {
                     "it is the chain's standby key; replace the standby key, or wait until the chain expires"
@@ -187,11 +190,12 @@ impl Retirement {
                 }
                 None => REWRAP.to_owned(),
             };
-            self.add(&format!("chain {}", chain.id), &advice);
+            self.add_obstacle(&format!("chain {}", chain.id), &advice);
         }
         Ok(())
     }
 
+    /// Checks the wraps of tenants' keys in a chain, including those of removed tenants that the chain can still restore.
     fn check_tenant_wraps(&mut self, record: &BackupRecord, chain: &ChainRecord) -> Result<()> {
         let listing = self.backups.place(record, chain)?.tenant_wraps()?;
         let tenants = self.tenants.clone();
@@ -203,7 +207,7 @@ impl Retirement {
                 continue;
             }
             if tenant_wraps::is_outdated(chain, &listing, tenant) {
-                self.add(&format!("the tenant {} in chain {}", tenant.name, chain.id), REWRAP);
+                self.add_obstacle(&format!("the tenant {} in chain {}", tenant.name, chain.id), REWRAP);
             }
             // A name in a listing doesn't prove that a restore can read the object.
             to_read.extend(
@@ -220,7 +224,7 @@ impl Retirement {
         for name in to_read {
             match opened.tenant_wrap(name)? {
                 None => self.obstacles.push(format!("chain {} lacks {name}: retry", chain.id)),
-                Some(wrap) if !live.contains(&wrap.id) && self.is_key(&wrap.key) => self.add(
+                Some(wrap) if !live.contains(&wrap.id) && self.is_key(&wrap.key) => self.add_obstacle(
                     &format!("the removed tenant {} in chain {}", wrap.name, chain.id),
                     "keep the key as it is if that tenant must stay restorable",
                 ),
@@ -231,7 +235,7 @@ impl Retirement {
     }
 
     fn into_response(mut self, is_known: bool) -> CheckRetirementResponse {
-        // Otherwise a typing error would be answered with an all-clear.
+        // Nothing needs a key whose name is mistyped, but the answer must not call the intended key safe to retire.
         if !is_known && self.obstacles.is_empty() {
             self.obstacles
                 .push("this replica set knows no such key, present or former: check the name".to_owned());

@@ -1,4 +1,4 @@
-//! What there is, and what is under way.
+//! The calls that show the settings and the progress of backups, list the backups in the stores, and ship the log on request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +18,13 @@ use crate::leader::deletions;
 use crate::leader::schedule::next_backup_ms;
 use crate::record::{self, open_chains, pending_deletions, plain_chains, policy, require_store};
 
-/// How long a list of writes waits for the latest ones to be shipped.
-const SHIPMENT: Duration = Duration::from_secs(5);
+/// How long a listing of the writes around a time waits for the latest writes to be shipped.
+const SHIPPING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a list waits for the first try of a key.
-const FIRST_TRY: Duration = Duration::from_secs(3);
+/// How long a listing waits for the first check of a customer key.
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The settings and the progress.
+/// Returns the settings of backups, the running job, and the known problems.
 ///
 /// # Errors
 /// This member does not lead.
@@ -101,7 +101,8 @@ pub(super) fn public_job(job: &JobRecord) -> BackupJob {
     }
 }
 
-/// What the stores contain.
+/// Lists the backups in the stores, and the ranges of time that can be restored. With `around_ms`, also lists the writes around
+/// that time.
 ///
 /// # Errors
 /// This member does not lead.
@@ -113,10 +114,10 @@ pub async fn list(
     let serving = leading(backups)?;
     let mut warnings = Vec::new();
     if request.around_ms != 0 && open_chains(&record::latest(&serving).await?).next().is_some() {
-        let shipped = backups.leading.ship_now(&deadline.within(SHIPMENT)).await;
+        let shipped = backups.leading.ship_now(&deadline.within(SHIPPING_TIMEOUT)).await;
         warnings.extend(shipped.err().map(|error| format!("the latest writes may be missing: {error}")));
     }
-    try_new_keys(backups, &serving, &deadline.within(FIRST_TRY)).await?;
+    await_first_key_checks(backups, &serving, &deadline.within(FIRST_CHECK_TIMEOUT)).await?;
     let turn = take_turn(backups, deadline).await?;
     let backups = backups.clone();
     let record = record::latest(&serving).await?;
@@ -157,8 +158,9 @@ pub async fn list(
     .await
 }
 
-/// Waits until each needed key was tried, which it is not just after an election or the first backup under it.
-async fn try_new_keys(backups: &Backups, serving: &Serving, deadline: &Deadline) -> Result<()> {
+/// Waits until each customer key that backups need has been checked once, or until `deadline`. A key is unchecked just after an
+/// election, and after the first backup under that key.
+async fn await_first_key_checks(backups: &Backups, serving: &Serving, deadline: &Deadline) -> Result<()> {
     loop {
         let tried = backups.leading.keys_tried.notified();
         let keys = checks::of_keys(backups, &record::read(&serving.engine)?);

@@ -1,6 +1,7 @@
 //! `dbStats`.
 
 use bson::doc;
+use coffer_keys::tenants::policy;
 use coffer_replica::{GivenUp, ServiceError};
 
 use crate::arguments::Arguments;
@@ -22,9 +23,10 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         let stats = in_database(serving, &database, "measure a database", |database| {
             serving.engine.statistics().database_stats(database, &cancel)
         })?;
-        Ok((stats, serving.engine.tenants().record_of_name(&database), applied_index))
+        let tenant = serving.engine.tenants().record_of_name(&database);
+        Ok((stats, tenant, policy::match_of(serving, &database)?, applied_index))
     });
-    let (stats, tenant, applied_index) = measured.await?;
+    let (stats, tenant, tenant_match, applied_index) = measured.await?;
     let size = |bytes: u64| count(bytes / scale);
     let disk = call.context.monitor.usage().totals;
     let mut reply = doc! {
@@ -45,5 +47,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     reply.extend(
         tenant.map(|tenant| ("tenant".to_owned(), doc! { "name": tenant.name, "key": tenant.key }.into())),
     );
+    if let Some((name, pattern)) = tenant_match {
+        reply.insert("tenantMatch", doc! { "name": name, "pattern": pattern });
+    }
     Reply::new(reply, applied_index)
 }

@@ -67,7 +67,14 @@ pub fn name_key(keys: &Keys) -> internal::NameKeyResponse {
     let mut cmk_arns: Vec<_> = set.into_iter().chain(wraps).chain(old).collect();
     cmk_arns.sort();
     cmk_arns.dedup();
-    internal::NameKeyResponse { unsealed, settings_version: settings.version, cmk_arns }
+    let is_encrypted = keys.member.serving().ok().map(|serving| serving.keyring.encryption_enabled());
+    internal::NameKeyResponse {
+        unsealed,
+        settings_version: settings.version,
+        cmk_arns,
+        encrypting_settings: (is_encrypted == Some(true)).then(|| internal::SettingsRecord::clone(&settings)),
+        is_unencrypted: is_encrypted == Some(false),
+    }
 }
 
 /// The keys that were replaced and that a member may still depend on.

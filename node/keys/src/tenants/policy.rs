@@ -5,7 +5,7 @@ use coffer_proto::v1::TenantRule;
 use coffer_replica::system_records::{self, Expect};
 use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::raft::wire::FORMAT;
-use coffer_storage::{Feature, SystemKind};
+use coffer_storage::{Feature, SystemKind, TenantRecords};
 use prost::Message;
 
 use super::create::{check_allowed, random};
@@ -26,6 +26,24 @@ pub fn read(serving: &Serving) -> Result<(TenantPolicyRecord, Expect), ServiceEr
     let policy =
         TenantPolicyRecord::decode(stored.value).map_err(|error| ServiceError::internal(what, &error))?;
     Ok((policy, Expect::Revision(stored.revision)))
+}
+
+/// The name of the tenant that has `database`, and the most specific of its patterns that matches. For a new database of no
+/// tenant, these are the name and the pattern that the rule would create.
+///
+/// # Errors
+/// A record is unreadable.
+pub fn match_of(serving: &Serving, database: &str) -> Result<Option<(String, String)>, ServiceError> {
+    if let Some(tenant) = store::read(serving)?.owner(database) {
+        let matching =
+            tenant.databases.chunks(1).filter(|one| TenantRecords::matches(one, database)).flatten();
+        let pattern = matching.max_by_key(|pattern| (!pattern.ends_with('*'), pattern.len()));
+        return Ok(pattern.map(|pattern| (tenant.name.clone(), pattern.clone())));
+    }
+    if serving.engine.databases().id(database).is_some() {
+        return Ok(None);
+    }
+    Ok(Rule::parse(&read(serving)?.0.rule).ok().and_then(|rule| rule.tenant_of(database)))
 }
 
 /// Sets or ends the rule. Databases that exist stay as they are.

@@ -1,18 +1,40 @@
-//! Whether a learner could serve the tenants if it led.
+//! Whether a new member may get the tenants' data, and whether a learner could serve the tenants if it led.
 
 use std::time::Duration;
 
 use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, TenantReport};
-use coffer_replica::{Deadline, PeerCall, Serving};
+use coffer_replica::{Deadline, Member, PeerCall, Serving, name_key_at};
 use tokio::time::{Instant, sleep};
 
 use super::report::{PEER_LIMIT, is_well, report};
+use super::store;
 use crate::Keys;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The pause is at least so many times as long as the reports took. Those of thousands of tenants would otherwise slow the learner down.
 const PAUSE_FACTOR: u32 = 4;
+
+/// Checks that the new member `id` at `address` encrypts its data, if the replica set has tenants.
+///
+/// # Errors
+/// The member's encryption is off. It would write the tenants' managed keys to its disk as they are, and could not take a copy
+/// of their databases.
+pub async fn check_new_member(member: &Member, id: u64, address: &str) -> Result<(), String> {
+    let records = member.serving().ok().and_then(|serving| store::read(&serving).ok());
+    if records.is_none_or(|records| records.all().len() == 0) {
+        return Ok(());
+    }
+    match name_key_at(member, id, address, PEER_LIMIT).await {
+        Ok(answer) if answer.is_unencrypted => Err(
+            "its encryption is off, but the tenants of this replica set need encryption: stop it, empty its data directory, and \
+             start it with encryption.enabled = true and the replica set's key, which `coffer kms show` names"
+                .to_owned(),
+        ),
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!("it did not say whether it encrypts its data ({error}): retry")),
+    }
+}
 
 /// Waits until the member `peer` has applied what its tenants have missed, and can fetch their keys.
 ///

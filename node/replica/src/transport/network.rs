@@ -41,7 +41,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, node, Purpose::Log)
+        let address = self.member.dialled(target, &node.addr).to_owned();
+        self.peer(target, node, Purpose::Log).redialling(address)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &BasicNode) -> Peer {

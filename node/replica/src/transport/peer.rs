@@ -30,7 +30,9 @@ use super::heartbeats::Heartbeats;
 use super::peer_error::PeerError;
 use super::route::Route;
 use super::send_copy::PausedCopy;
+use crate::channels::lazy_channel;
 use crate::member::Member;
+use crate::trust::Showing;
 
 /// The timeout for opening an append stream. It covers only the connection and the response headers, which the peer
 /// sends without waiting for Raft or its disk.
@@ -43,7 +45,8 @@ const OUTGOING_APPENDS: usize = 2;
 /// is noticed within half a second, and a peer that stays down costs about two calls a second.
 const BACKOFF_MS: [u64; 4] = [50, 100, 200, 400];
 
-/// openraft's client for one peer. All clients for the same peer and purpose share one connection.
+/// openraft's client for one peer. All clients for the same peer and purpose share one connection, except for
+/// streams of log entries: see [`Peer::redialling`].
 pub struct Peer {
     /// The local member, which makes the calls.
     pub(super) member: Arc<Member>,
@@ -58,6 +61,8 @@ pub struct Peer {
     /// The idle stream on which the next heartbeat is sent. Only heartbeat clients set this.
     heartbeats: Option<Heartbeats>,
     is_for_heartbeats: bool,
+    /// The address to which each stream of log entries opens a new connection; `None` to use `channel` for all streams.
+    redial_address: Option<String>,
 }
 
 impl Peer {
@@ -65,7 +70,24 @@ impl Peer {
     /// invalid. In that case every call fails with the message.
     pub(super) fn new(member: Arc<Member>, target: u64, channel: Result<Channel, String>) -> Self {
         let route = member.route(target);
-        Self { member, target, route, paused_copy: None, channel, heartbeats: None, is_for_heartbeats: false }
+        Self {
+            member,
+            target,
+            route,
+            paused_copy: None,
+            channel,
+            heartbeats: None,
+            is_for_heartbeats: false,
+            redial_address: None,
+        }
+    }
+
+    /// Has each stream of log entries open a new connection to `address`, and close the previous one.
+    ///
+    /// The buffers of a connection keep earlier entries until later ones happen to overwrite them, and entries contain the
+    /// managed keys of tenants. So a follower that must shred such a key ends its stream, which frees the buffers at both ends.
+    pub(super) fn redialling(self, address: String) -> Self {
+        Self { redial_address: Some(address), ..self }
     }
 
     /// Turns this client into a heartbeat client. Each `stream_append` then sends only its first request and yields one
@@ -180,6 +202,9 @@ impl NetStreamAppend<TypeConfig> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        if let Some(address) = &self.redial_address {
+            self.channel = lazy_channel(self.member.trust().dial(self.target, Showing::VerifiedKey), address);
+        }
         Box::pin(async move {
             // Take the first request before connecting. openraft's backoff between retries happens inside the request
             // stream. If this failed without polling that stream, openraft would retry an unreachable peer thousands of

@@ -109,7 +109,9 @@ fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item
                         return Some((answer, if goes_on { Phase::Heartbeats(input) } else { Phase::Over }));
                     }
                     let all = stream::once(ready(first)).chain(input);
-                    raft.stream_append(all).map(|answer| answer.map_err(|fatal| stopped(&fatal))).boxed()
+                    let answers =
+                        raft.stream_append(all).map(|answer| answer.map_err(|fatal| stopped(&fatal)));
+                    answers.take_until(next_shredding_order(&member)).boxed()
                 }
                 Phase::Entries(answers) => answers,
                 Phase::Over => return None,
@@ -118,6 +120,21 @@ fn results(member: Arc<Member>, raft: Raft, input: Requests) -> impl Stream<Item
             Some((answer, Phase::Entries(answers)))
         }
     })
+}
+
+/// Completes when this member has applied a later order to shred former keys than the one that it has now. The buffers of a
+/// stream and its connection may still have such keys, so the stream must end then. The leader continues on a new connection.
+fn next_shredding_order(member: &Member) -> impl Future<Output = ()> + Send + use<> {
+    let engine = member.serving().ok().map(|serving| serving.engine.clone());
+    let present = engine.as_ref().and_then(|engine| engine.keys().shredding_order());
+    async move {
+        if let Some(engine) = engine {
+            let mut changes = engine.system().changes();
+            while engine.keys().shredding_order() <= present && changes.changed().await.is_ok() {}
+        } else {
+            std::future::pending::<()>().await;
+        }
+    }
 }
 
 /// Answers an append without entries, if possible without waiting for the disk.

@@ -141,6 +141,11 @@ impl Databases {
         Ok(records)
     }
 
+    /// Whether this member has a key state for `tenant`, which `key_state` would create otherwise.
+    pub(in crate::engine) fn has_key_state(&self, tenant: TenantId) -> bool {
+        self.key_states.lock().contains_key(&tenant)
+    }
+
     /// Discards the key state of a tenant that was removed. This doesn't withdraw the key: the caller,
     /// `Tenants::forget`, has done that by locking the tenant.
     pub(in crate::engine) fn forget_key_state(&self, tenant: TenantId) {
@@ -296,8 +301,8 @@ impl Databases {
     /// Gives access to the files of a database's backlog. They are encrypted with this member's key of the database
     /// alone, so they can be written and read without the tenant's key.
     ///
-    /// This does no I/O. With encryption off the result has no keys, but such a member accepts no databases of tenants
-    /// (see `check_takes_images`).
+    /// This does no I/O. With encryption off the result has no keys: such a member keeps backlogs until it has
+    /// encrypted its data.
     pub(crate) fn backlog_files(&self, id: DatabaseId) -> BacklogFiles {
         let keys: Arc<dyn KeySource> = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
         let keys = self.keyring.encryption_enabled().then_some(keys);

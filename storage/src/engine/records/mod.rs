@@ -4,6 +4,7 @@ mod admin;
 mod cluster_clock;
 mod collections;
 mod commits;
+mod custom_data;
 mod event_log;
 mod expiry;
 mod position;
@@ -21,10 +22,11 @@ pub use self::{
     cluster_clock::ClusterClock,
     collections::{
         CollectionSummary, RESTORED_BUCKETS_PREFIX, TEMPORARY_PREFIX, action_name, collection_definition,
-        collections_of, is_listed, level_name, options_document, overfull_collections, stored_bytes, summary,
-        type_name, uuid,
+        collections_of, is_listed, is_staged, level_name, options_document, overfull_collections,
+        staged_collection, stored_bytes, summary, type_name, uuid,
     },
     commits::{commit_record, last_commit, last_commit_ms},
+    custom_data::{DetachedUser, detach_custom_data, detach_stored_custom_data, user_tag},
     event_log::{EventLog, Records},
     expiry::expiries,
     position::Position,

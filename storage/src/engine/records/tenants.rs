@@ -6,13 +6,14 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use bytes::Bytes;
 use coffer_document::RESERVED_DATABASES;
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::{SystemRecord, TenantChange, TenantRecord};
+use parking_lot::Mutex;
 use prost::Message;
 use rpds::RedBlackTreeMapSync;
 
@@ -46,6 +47,8 @@ pub struct TenantRecords {
     removed: usize,
     /// The last changes, the oldest first.
     recent: VecDeque<Arc<TenantChange>>,
+    /// All versions that `at` has made from the same origin. An old version can have a managed key that was erased since.
+    versions: Arc<Mutex<Vec<Weak<Self>>>>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +71,7 @@ impl TenantRecords {
             let tenant = decode_tenant(&record.value).map_err(|error| admin.instance.record(error))?;
             Ok::<_, StorageError>(Arc::new((tenant, record.revision)))
         };
-        let mut now = Self { changed_at: last.log_index, ..Self::default() };
+        let mut now = Self { changed_at: last.log_index, versions: self.versions.clone(), ..Self::default() };
         if self.changed_at > 0 && self.changed_at == last.log_index {
             return Ok(self.clone());
         } else if self.changed_at > 0 && self.changed_at == last.previous_index {
@@ -86,7 +89,17 @@ impl TenantRecords {
                 now.replace(&tenant.0.name, Some(tenant.clone()));
             }
         }
-        Ok(Arc::new(now))
+        let now = Arc::new(now);
+        let mut versions = self.versions.lock();
+        versions.retain(|version| version.strong_count() > 0);
+        versions.push(Arc::downgrade(&now));
+        Ok(now)
+    }
+
+    /// Whether any work still holds a version of the records that lacks the change in the entry `index`.
+    pub(crate) fn is_version_held_before(&self, index: u64) -> bool {
+        let held = Vec::from_iter(self.versions.lock().iter().filter_map(Weak::upgrade));
+        held.iter().any(|version| version.changed_at < index)
     }
 
     /// No record has a later revision, unless this is 0.

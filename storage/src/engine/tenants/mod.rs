@@ -11,12 +11,13 @@ use std::{sync::Arc, time::Instant};
 use coffer_document::{DocumentError, ErrorCode};
 use coffer_keyring::{DatabaseId, TenantId, TenantKey, planted, secret::SecretKey};
 use coffer_proto::internal::v1::{SealedSecret, Section};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 pub use self::status::TenantStatus;
 use super::{
     apply::Applier,
-    databases::{DatabaseSlot, Databases, Lock, OPENING_LIMIT, QuotaWaiver, TenantQueue, waive_quota},
+    databases::{DatabaseSlot, Databases, Lock, OPENING_LIMIT, TenantKeyState, TenantQueue},
     keys::StorageKeys,
     system::SystemRecords,
     transaction::TransactionManager,
@@ -39,6 +40,8 @@ pub struct Tenants {
     applier: Arc<Applier>,
     keys: Arc<StorageKeys>,
     transactions: Arc<TransactionManager>,
+    /// The key states of removed tenants whose keys some work, such as a restore, still held at the removal.
+    forgotten: Mutex<Vec<Arc<TenantKeyState>>>,
 }
 
 impl Tenants {
@@ -49,7 +52,7 @@ impl Tenants {
         keys: Arc<StorageKeys>,
         transactions: Arc<TransactionManager>,
     ) -> Self {
-        Self { databases, system, applier, keys, transactions }
+        Self { databases, system, applier, keys, transactions, forgotten: Mutex::default() }
     }
 
     /// Takes a tenant's key, or its newer versions. `sealing` is the version to encrypt with. Returns false, and takes
@@ -266,17 +269,36 @@ impl Tenants {
             tenant,
             DocumentError::new(ErrorCode::TenantKeyUnavailable, "the database's tenant was removed"),
         );
+        let mut forgotten = self.forgotten.lock();
+        forgotten.push(self.databases.key_state(tenant));
+        forgotten.retain(|key_state| key_state.is_in_use());
         self.databases.forget_key_state(tenant);
+    }
+
+    /// Gives up the keys of erased tenants, and returns whether those keys have left this member's memory. That includes
+    /// all versions of tenants' records from before the change in the entry `changed_at`, because a record contains
+    /// its tenant's managed key. Blocks.
+    pub(crate) fn drop_former_keys(&self, changed_at: u64) -> bool {
+        // This read also replaces the version that the engine has cached.
+        let Ok(records) = self.system.tenants() else { return false };
+        let mut are_gone = !records.is_version_held_before(changed_at);
+        for (tenant, _) in records.all() {
+            let id = TenantId(tenant.id);
+            if tenant.removed_ms == 0 || tenant.key_version > 0 || tenant.erasure.is_none() {
+                continue;
+            }
+            // A probe that was running at the removal may have handed the key over again.
+            if self.databases.has_key_state(id) {
+                self.forget(id);
+            }
+            are_gone &= !self.forgotten.lock().iter().any(|state| state.id() == id && state.is_in_use());
+        }
+        are_gone
     }
 
     /// Has this member, when it leads, refuse a tenant's writes, or take them again.
     pub fn refuse_writes(&self, tenant: TenantId, refusal: Option<DocumentError>) {
         self.databases.key_state(tenant).refuse_writes(refusal);
-    }
-
-    /// Lets a tenant exceed its quota for a while. During a restore it has its data twice.
-    pub fn waive_quota(&self, tenant: TenantId) -> QuotaWaiver {
-        waive_quota(&self.databases, tenant)
     }
 
     /// The number of databases whose stored backlog this member has yet to apply, as after a copy. Those of tenants that are
