@@ -3,10 +3,13 @@
 use bson::doc;
 use coffer_client::Client;
 use coffer_document::ErrorCode;
+use coffer_proto::internal::v1::DropCollection;
+use coffer_proto::internal::v1::command::Action;
+use coffer_replica::{PausePoint, propose_system};
 
-use super::{change_acme, large_documents, record, restore, start, try_restore};
+use super::{change_acme, large_documents, order, outcome, record, restore, start, try_restore};
 use crate::tests::tenants::{count, insert, ship_log};
-use crate::tests::{ReplicaSet, until};
+use crate::tests::{ReplicaSet, TIMEOUT, until};
 
 fn owner(set: &ReplicaSet, database: &str) -> Option<String> {
     let records = set.member(1).serving().engine.system().tenants().unwrap();
@@ -81,5 +84,28 @@ async fn copies_are_neither_exported_nor_restored_nor_replaced() {
     client.database("acme_shop~restored").drop().await.unwrap();
     assert_eq!(restore(&client, with_copy, "").await.databases, 1);
     assert_eq!(count(&client, "acme_shop~restored").await.unwrap(), 0);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_restore_leaves_neither_a_copy_nor_its_name() {
+    let (set, client) = start().await;
+    client.tenants().set_rule("t_{tenant}").await.unwrap();
+    insert(&client, "t_acme", vec![doc! {}]).await;
+    let moment = ship_log(&client).await;
+    set.pause_points.pause_at(&[PausePoint::RestoreSaved], 0);
+    let id = order(&client, moment, "~restored").await;
+    set.until_paused(async || false).await;
+    // Without its staged collection, the switch fails.
+    let serving = set.member(1).serving();
+    let (database, name) = serving.engine.catalogs().temporary_collections().remove(0);
+    let staged = DropCollection { database_id: database.0, name };
+    propose_system(&serving, Action::DropCollection(staged), TIMEOUT).await.unwrap();
+    set.pause_points.resume();
+
+    assert_ne!(outcome(&client, id).await.failure, "");
+    assert_eq!(serving.engine.databases().id("t_acme~restored"), None);
+    until("the name of the copy is free", || async { record(&set, "acme").databases == ["t_acme"] }).await;
+    drop(serving);
     set.stop().await;
 }

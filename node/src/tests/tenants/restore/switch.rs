@@ -221,3 +221,43 @@ async fn a_database_whose_pattern_was_removed_is_never_left_out() {
     assert_eq!(count(&client, "mail").await.unwrap(), 1);
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_kind_of_collection_is_restored_for_a_tenant_that_is_suspended_at_its_quota_or_removed() {
+    let (set, client) = start().await;
+    let search = doc! { "name": "text", "definition": { "mappings": { "dynamic": true } } };
+    for command in [
+        doc! { "insert": "c", "documents": [{ "n": 1 }] },
+        doc! { "createSearchIndexes": "c", "indexes": [search] },
+        doc! { "create": "view", "viewOn": "c", "pipeline": [] },
+        doc! { "create": "capped", "capped": true, "size": 4096 },
+        doc! { "insert": "capped", "documents": [{}] },
+        doc! { "create": "series", "timeseries": { "timeField": "at", "metaField": "sensor" } },
+        doc! { "insert": "series", "documents": [{ "at": bson::DateTime::now(), "sensor": 1 }] },
+    ] {
+        run(&client, "acme_shop", command).await;
+    }
+    let check = async || {
+        for collection in ["c", "view", "capped", "series"] {
+            let reply = run(&client, "acme_shop", doc! { "count": collection }).await;
+            assert_eq!(reply.get_i32("n").unwrap(), 1, "{collection}");
+        }
+        let list = doc! { "aggregate": "c", "pipeline": [{ "$listSearchIndexes": {} }], "cursor": {} };
+        assert!(run(&client, "acme_shop", list).await.to_string().contains("\"text\""));
+    };
+    let moment = ship_log(&client).await;
+    insert(&client, "acme_shop", vec![doc! {}]).await;
+    change_acme(&client, |change| {
+        change.is_suspended = Some(true);
+        change.quota_bytes = Some(1);
+    })
+    .await;
+    restore(&client, moment, "").await;
+    change_acme(&client, |change| change.is_suspended = Some(false)).await;
+    check().await;
+
+    client.tenants().remove("acme", true).await.unwrap();
+    assert_eq!(restore(&client, moment, "").await.replaced_index, 0, "a return replaces no data");
+    check().await;
+    set.stop().await;
+}
