@@ -7,7 +7,7 @@ use coffer_proto::internal::v1::DropCollection;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{PausePoint, propose_system};
 
-use super::{change_acme, large_documents, order, outcome, record, restore, start, try_restore};
+use super::{change_acme, large_documents, order, outcome, record, restore, run, start, try_restore};
 use crate::tests::tenants::{count, insert, ship_log};
 use crate::tests::{ReplicaSet, TIMEOUT, until};
 
@@ -54,11 +54,16 @@ async fn copies_stop_no_write_of_the_tenant_and_are_no_free_storage() {
     insert(&client, "acme_shop", large_documents(8)).await;
     let moment = ship_log(&client).await;
     client.database("acme_shop").drop().await.unwrap();
-    restore(&client, moment, "~restored").await;
-    restore(&client, moment, "_old").await;
-    change_acme(&client, |change| change.quota_bytes = Some(3 << 20)).await;
+    for suffix in ["~restored", "_old"] {
+        restore(&client, moment, suffix).await;
+        // The size of documents that are still in memory is only a rough estimate.
+        run(&client, &format!("acme_shop{suffix}"), doc! { "compact": "c" }).await;
+    }
+    change_acme(&client, |change| change.quota_bytes = Some(1 << 20)).await;
 
-    until("a copy at the quota", || is_refused_for_quota(&client, "acme_shop~restored")).await;
+    for copy in ["acme_shop~restored", "acme_shop_old"] {
+        assert!(is_refused_for_quota(&client, copy).await);
+    }
     assert!(!is_refused_for_quota(&client, "acme_shop").await);
     set.stop().await;
 }
