@@ -2,12 +2,13 @@
 
 use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crate::budget::Budget;
 use crate::consumer::Consumer;
+use crate::meter::Bill;
 use crate::scope::Scope;
 
 /// Smaller amounts are not booked, so that most requests never take the budget's lock.
@@ -66,8 +67,8 @@ pub(crate) struct Holder {
     pub(crate) booked: AtomicUsize,
     /// Its deadline, and how long it waits at a time; `None` for memory that is only held.
     pub(crate) waits: Option<(Instant, Duration)>,
-    /// Only for a tenant: the processor time of its work, in nanoseconds.
-    pub(crate) processor_nanos: AtomicU64,
+    /// Set if the account belongs to the request of a client.
+    pub(crate) bill: OnceLock<Bill>,
     is_abandoned: AtomicBool,
     is_exempt: AtomicBool,
     shortage: OnceLock<Shortage>,
@@ -81,11 +82,20 @@ impl Account {
             held: AtomicIsize::new(0),
             booked: AtomicUsize::new(0),
             waits,
-            processor_nanos: AtomicU64::new(0),
+            bill: OnceLock::new(),
             is_abandoned: AtomicBool::new(false),
             is_exempt: AtomicBool::new(false),
             shortage: OnceLock::new(),
         }))
+    }
+
+    /// Makes the account a part of the client's request that has this `bill`. With `None`, its work stays the member's own.
+    #[must_use]
+    pub fn billed_to(self, bill: Option<Bill>) -> Self {
+        if let Some(bill) = bill {
+            self.0.bill.get_or_init(|| bill);
+        }
+        self
     }
 
     /// Runs `work`, and adds what this thread has allocated and not freed meanwhile.
@@ -178,10 +188,6 @@ impl Drop for Holder {
     fn drop(&mut self) {
         if self.booked.load(Relaxed) > 0 {
             self.budget.book(self, 0);
-        }
-        let time = Duration::from_nanos(*self.processor_nanos.get_mut());
-        if !time.is_zero() {
-            self.budget.meter().add_time(self.consumer, time);
         }
     }
 }

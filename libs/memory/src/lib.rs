@@ -31,6 +31,6 @@ pub use account::{Account, Mode, Shortage};
 pub use allocator::CountingAllocator;
 pub use budget::{Budget, Process, Usage};
 pub use consumer::Consumer;
-pub use meter::{Meter, TenantCost};
+pub use meter::{Bill, Meter, TenantCost};
 pub use pool::{Pool, Portion};
 pub use scope::{adopt, check, current, exempt, held, is_large, is_scarce, reserve, shortage};

@@ -1,12 +1,12 @@
 //! Which account the present thread works for, and the checks of that work.
 
 use std::cell::{Cell, RefCell};
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crate::account::{Account, Mode, Shortage};
 use crate::allocator;
 use crate::budget::{POLL, SMALL};
+use crate::meter::Bill;
 use crate::processors::{SLICE, thread_time};
 
 /// The budget is asked whenever a thread has allocated or freed this much.
@@ -37,8 +37,8 @@ thread_local! {
     /// The checks until the clock is read.
     static TICKS_LEFT: Cell<u32> = const { Cell::new(TICKS) };
     static UNPAID: Cell<Option<Slice>> = const { Cell::new(None) };
-    /// The thread's processor time when it began to work for the present tenant.
-    static TENANT_SINCE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    /// The thread's processor time when the present work began to be billed to tenants; `None` while it is billed to none.
+    static BILLED_SINCE: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
 /// Restores the enclosing work when it is dropped.
@@ -74,20 +74,31 @@ fn switch(next: Option<(Account, Mode)>) -> Option<(Account, Mode)> {
         Some((account, Mode::Limit | Mode::Pace)) if account.shortage().is_some() => 0,
         Some(_) => STEP,
     });
-    let is_tenant = |(account, _): &&(Account, Mode)| account.consumer().tenant != 0;
-    let enters_tenant = next.iter().any(|next| is_tenant(&next));
+    let is_billed =
+        next.as_ref().and_then(|(account, _)| account.0.bill.get()).is_some_and(Bill::has_tenants);
     let last = CURRENT.replace(next);
     let bytes = take_unseen();
-    let left_tenant = last.as_ref().filter(is_tenant);
     // Reading this clock is a system call, which requests without a tenant don't pay for.
-    if enters_tenant || left_tenant.is_some() {
+    if is_billed || BILLED_SINCE.get().is_some() {
         let now = thread_time();
-        let spent = now.saturating_sub(TENANT_SINCE.replace(now));
-        if let Some((account, _)) = left_tenant {
-            account.0.processor_nanos.fetch_add(u64::try_from(spent.as_nanos()).unwrap_or(0), Relaxed);
+        if let Some(since) = BILLED_SINCE.replace(is_billed.then_some(now))
+            && let Some(bill) = last.as_ref().and_then(|(account, _)| account.0.bill.get())
+        {
+            bill.add_time(now.saturating_sub(since));
         }
     }
     last.inspect(|(account, _)| account.add(bytes))
+}
+
+/// Begins to count this thread's processor time for the present bill, unless that time is counted already.
+pub(crate) fn start_billed_time() {
+    if BILLED_SINCE.get().is_none() {
+        BILLED_SINCE.set(Some(thread_time()));
+    }
+}
+
+pub(crate) fn current_bill() -> Option<Bill> {
+    CURRENT.with_borrow(|current| current.as_ref()?.0.0.bill.get().cloned())
 }
 
 fn unseen() -> isize {

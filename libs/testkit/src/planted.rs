@@ -107,6 +107,14 @@ pub enum Bug {
     TenantPeerIgnored,
     /// `keyring/verdict/src/tenant.rs`: an outage counts as a denial.
     TenantOutageLocks,
+    /// `storage/src/engine/databases/gate.rs`: a write or a commit that was admitted before its tenant was suspended or removed
+    /// still reaches the log.
+    WriteAfterRemoval,
+    /// `node/backup/src/ledger/view.rs`: cleanups and receipts ignore the members and backups of a restored replica set's
+    /// predecessor.
+    ReceiptForgetsPredecessor,
+    /// `node/backup/src/staging/indexes.rs`: a restore creates the indexes of a collection before it inserts the documents.
+    RestoreIndexesFirst,
     /// `document/search/src/update.rs`: an update leaves the old vector and its code in the index.
     SearchKeepsOldVector,
     /// `document/search/src/vector/scan.rs`: the vectors that are in no block yet are not searched.
@@ -173,6 +181,9 @@ const NAMES: &[(&str, Bug)] = &[
     ("tenant-skipped-by-stream", Bug::TenantSkippedByStream),
     ("tenant-peer-ignored", Bug::TenantPeerIgnored),
     ("tenant-outage-locks", Bug::TenantOutageLocks),
+    ("write-after-removal", Bug::WriteAfterRemoval),
+    ("receipt-forgets-predecessor", Bug::ReceiptForgetsPredecessor),
+    ("restore-indexes-first", Bug::RestoreIndexesFirst),
     ("search-keeps-old-vector", Bug::SearchKeepsOldVector),
     ("search-skips-tail", Bug::SearchSkipsTail),
     ("search-filters-after-limit", Bug::SearchFiltersAfterLimit),

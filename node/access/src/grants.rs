@@ -9,7 +9,6 @@ use coffer_storage::streams::Namespaces;
 
 use crate::rights::{ANY_ACTION, PROFILE, Resource, Right};
 use crate::roles::{Reach, Role, gives};
-use crate::tenant_scope::scoped_tenant;
 use crate::users::{Records, UserName};
 
 /// All custom roles. A grant of a role that doesn't exist gives nothing. Clones share them.
@@ -82,10 +81,7 @@ impl CustomRoles {
                     allows(privilege, right, on).then_some(on)
                 });
             let has_events = |on: &Resource<'_>| {
-                // A stream's namespaces are fixed when it opens, and a tenant's databases are not.
-                !RESERVED_DATABASES.contains(&on.database)
-                    && scoped_tenant(on.database).is_none()
-                    && !on.collection.starts_with("system.")
+                !RESERVED_DATABASES.contains(&on.database) && !on.collection.starts_with("system.")
             };
             of_roles.chain(of_privileges).filter(has_events).map(|on| (on.database, on.collection)).collect()
         };

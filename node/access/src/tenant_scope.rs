@@ -1,8 +1,9 @@
 //! `tenant/NAME`, which stands in grants and privileges for all databases of a tenant. No database can have such a name.
 
 use coffer_storage::Engine;
+use coffer_storage::streams::Namespaces;
 
-const PREFIX: &str = "tenant/";
+const PREFIX: &str = Namespaces::TENANT_PREFIX;
 
 /// What stands for the databases of the tenant with this name.
 pub fn tenant_scope(tenant: &str) -> String {

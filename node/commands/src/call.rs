@@ -391,6 +391,30 @@ impl Call {
         may
     }
 
+    /// Whether the caller of this authorized command has any right in the database that the command was sent to.
+    pub fn has_rights_in_database(&self) -> bool {
+        let access = &self.context.access;
+        !matches!(self.right, Right::Anyone | Right::Login)
+            || !access.is_enforced()
+            || access.has_privilege_in(&self.caller.identity, self.resource(""))
+    }
+
+    /// The database in which a pipeline on `collection` runs. Any user may send a pipeline without a collection to any database.
+    /// If the user has no rights there, it runs in `admin`, so that it neither reveals the state of a tenant nor is billed to one.
+    pub fn database_of_pipeline(&self, collection: Option<&str>) -> String {
+        if collection.is_some() || self.has_rights_in_database() { &self.database } else { "admin" }
+            .to_owned()
+    }
+
+    /// Passes the gate of the command's database, for an authorized command that uses what this member keeps of that database
+    /// outside of the engine: a cursor or a profile.
+    ///
+    /// # Errors
+    /// `TenantSuspended`; this member doesn't serve.
+    pub fn pass_gate(&self) -> Result<(), ServiceError> {
+        Ok(self.context.serving()?.engine.databases().gate().admit(&self.database)?)
+    }
+
     /// See [`manage::change`].
     ///
     /// # Errors
@@ -526,8 +550,10 @@ fn max_time(arguments: &mut Arguments<'_>) -> Result<Option<Duration>, Refusal> 
 /// `InvalidNamespace`.
 pub fn collection(call: &Call, arguments: &mut Arguments<'_>) -> Result<String, Refusal> {
     let name = unchecked_collection(arguments)?;
-    if call.spec.has(Trait::Writes) {
-        coffer_document::validate_namespace(&call.database, name)?;
+    if call.spec.name == "drop" {
+        write::validate_removed(&call.database, name)?;
+    } else if call.spec.has(Trait::Writes) {
+        write::validate_target(&call.database, name)?;
     } else {
         read::validate_names(&call.database, Some(name))?;
     }

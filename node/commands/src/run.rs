@@ -28,7 +28,7 @@ use crate::reply::{Reply, encode};
 use crate::spec::Spec;
 use crate::spec::Trait;
 use crate::table::{self, Row, unknown_command};
-use crate::tenants::{await_opening, check_command_admitted, consumer};
+use crate::tenants::{await_opening, consumer};
 use crate::weight;
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
@@ -71,7 +71,6 @@ async fn run_command(
         true => row.run(&call, arguments).await,
         // Boxed, so that the thousands of `hello`s that wait stay small.
         false => {
-            await_opening(context, &call.database, &call.deadline).await?;
             let weight = weight::of_command(spec, call.command_bytes, &arguments);
             let listed = Box::pin(run_listed(row, &call, arguments));
             let deadline = if spec.has(Trait::Continues) { &call.own_deadline } else { &call.deadline };
@@ -87,7 +86,7 @@ async fn run_command(
 /// Runs a command where `currentOp` shows it, and `killOp` can interrupt it.
 async fn run_listed(row: &Row, call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     authorize(call, &arguments).await?;
-    check_command_admitted(&call.context, call.spec, &call.database)?;
+    await_own_database(call).await?;
     let collection = match call.spec.has(Trait::Continues) {
         true => arguments.peek("collection").and_then(RawBsonRef::as_str),
         false => own_collection(call.spec, &arguments),
@@ -141,6 +140,16 @@ async fn run_listed(row: &Row, call: &Call, arguments: Arguments<'_>) -> Result<
     result.map_err(|error| call.failed(error))
 }
 
+/// Waits while the database of an authorized command opens. A caller without rights there neither wakes its tenant nor learns
+/// how long that takes.
+async fn await_own_database(call: &Call) -> Result<(), ServiceError> {
+    let has_tenants = call.context.serving().is_ok_and(|serving| serving.engine.tenants().exist());
+    if has_tenants && call.has_rights_in_database() {
+        await_opening(&call.context, &call.database, &call.deadline).await?;
+    }
+    Ok(())
+}
+
 /// Runs a command in its snapshot or its transaction, which an error in its reply aborts too.
 async fn dispatch_in_scope(
     row: &Row,
@@ -180,7 +189,6 @@ impl Table for AllCommands {
         uuid: Option<Bytes>,
     ) -> Boxed<'a, Result<Document, ServiceError>> {
         Box::pin(async move {
-            await_opening(&outer.context, database, &outer.deadline).await?;
             let body = encode(&command)?;
             let (name, mut arguments) = table::read(&body, Vec::new())?;
             let row @ Row { spec, .. } = table::find(name).ok_or_else(|| unknown_command(name))?;
@@ -203,7 +211,7 @@ impl Table for AllCommands {
             )?;
             call.timestamps.are_kept = true;
             authorize(&call, &arguments).await?;
-            check_command_admitted(&call.context, spec, database)?;
+            await_own_database(&call).await?;
             let reply = match uuid.filter(|_| spec.name == "create") {
                 Some(uuid) => create::with_uuid(&call, arguments, uuid).await,
                 None => dispatch(row, &call, arguments).await,

@@ -1,10 +1,9 @@
-//! What requests have to do with tenants: they wait for a first probe of the key, use their tenant's share, are refused while it is
-//! suspended, and leave nothing behind a lock.
+//! What requests have to do with tenants: they wait for a first probe of the key, use their tenant's share, and leave nothing
+//! behind a lock. The engine's gate admits and bills them.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use coffer_access::Right;
 use coffer_keyring::DatabaseId;
 use coffer_memory::Consumer;
 use coffer_replica::{Deadline, ServiceError, Serving};
@@ -12,15 +11,12 @@ use coffer_storage::OPENING_LIMIT;
 use tokio::time::{sleep, timeout, timeout_at};
 
 use crate::context::Context;
-use crate::spec::Spec;
 
 /// How often work is looked for that has ended after a lock, and has left a cursor or a profile's entry.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Commands that need only a login, and touch no data of the database that they are sent to.
-const WITHOUT_DATA: [&str; 5] = ["connectionStatus", "killCursors", "logout", "rolesInfo", "updateUser"];
-
-/// Whose share a request to `database` uses, by the user with this fingerprint.
+/// Whose share of memory and threads a request to `database` uses, by the user with this fingerprint. The share has no bearing
+/// on who is admitted or billed.
 pub fn consumer(context: &Context, user: Option<[u8; 32]>, database: &str) -> Consumer {
     let serving = context.member.serving().ok().filter(|serving| serving.engine.tenants().exist());
     match serving.and_then(|serving| serving.engine.tenants().of_name(database)) {
@@ -29,31 +25,8 @@ pub fn consumer(context: &Context, user: Option<[u8; 32]>, database: &str) -> Co
     }
 }
 
-/// Refuses a request for the data of a tenant that is suspended, or is being erased or restored.
-///
-/// # Errors
-/// `TenantSuspended`.
-pub fn check_admitted(context: &Context, database: &str) -> Result<(), ServiceError> {
-    match context.member.serving() {
-        Ok(serving) if serving.engine.tenants().exist() => {
-            Ok(serving.engine.tenants().check_admitted(database)?)
-        }
-        _ => Ok(()),
-    }
-}
-
-/// As [`check_admitted`], except for commands that leave the tenant's data alone.
-pub(crate) fn check_command_admitted(
-    context: &Context,
-    spec: &Spec,
-    database: &str,
-) -> Result<(), ServiceError> {
-    let is_exempt =
-        || spec.right == Right::Anyone || spec.right.is_of_users() || WITHOUT_DATA.contains(&spec.name);
-    check_admitted(context, database).or_else(|error| if is_exempt() { Ok(()) } else { Err(error) })
-}
-
 /// Waits while this member fetches the key of the tenant of `database` or unlocks it, so that a restart refuses nothing.
+/// The caller must have rights in `database`, because the wait reveals the state of the key.
 ///
 /// # Errors
 /// `Overloaded` if that takes too long, as without a leader. The key is not to blame, and drivers may retry the call.

@@ -20,7 +20,7 @@ use coffer_storage::Features;
 use coffer_storage::meter::Meter;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
-use coffer_storage::sequencer::{Continuation, Grouping, Request, window_of};
+use coffer_storage::sequencer::{Continuation, Grouping, Origin, Request, window_of};
 use coffer_storage::{StorageError, needs_wider_limits, required_feature};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
@@ -59,6 +59,8 @@ pub struct Proposer {
     pub(crate) begun: PartialEffect,
     /// What the leader remembers between the search windows of the current update or deletion.
     continuation: Continuation,
+    /// Whose write this is. It starts as a client's.
+    pub origin: Origin,
 }
 
 /// Records whether a command of a call has taken effect. After that, no error of the call may claim that nothing was
@@ -115,6 +117,7 @@ impl Proposer {
             term: None,
             begun,
             continuation,
+            origin: Origin::Client,
         }
     }
 
@@ -316,8 +319,13 @@ impl Proposer {
                 Continuation::new(serving.engine.databases().memory())
             }
         };
-        submit(serving, Request { continuation, ..Request::new(term, commands, grouping) }, deadline, true)
-            .await
+        submit(
+            serving,
+            Request { continuation, origin: self.origin, ..Request::new(term, commands, grouping) },
+            deadline,
+            true,
+        )
+        .await
     }
 
     /// Proposes a command on the admin database that is safe to retry, such as the creation of a database that may
@@ -362,7 +370,7 @@ impl Proposer {
 
 /// Builds a plain command for `action`, with the lowest feature version that supports it. The command has no retry id,
 /// and therefore needs no log time.
-fn command(action: Action) -> Command {
+pub(crate) fn command(action: Action) -> Command {
     let feature = required_feature(&action);
     Command { format: FORMAT, feature, action: Some(action), ..Command::default() }
 }
@@ -403,8 +411,8 @@ pub async fn propose_system(
     let commands =
         vec![Command { feature, now_ms: serving.now_ms(), skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
-    let submitted =
-        submit(serving, Request::new(term, commands, Grouping::Pipelined), &deadline, false).await?;
+    let request = Request { origin: Origin::Member, ..Request::new(term, commands, Grouping::Pipelined) };
+    let submitted = submit(serving, request, &deadline, false).await?;
     submitted.result(serving, &deadline, None).await
 }
 

@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::task::ready;
 
 use coffer_document::DocumentError;
-use coffer_memory::{Account, Budget, Consumer, Mode, Pool, Shortage};
+use coffer_memory::{Account, Bill, Budget, Consumer, Mode, Pool, Shortage};
 
 use crate::error::ServiceError;
 use crate::gate::overloaded;
@@ -74,7 +74,8 @@ impl Requests {
     }
 
     /// Runs `work` as a request of `consumer`, and measures its memory. `bytes` is the size of the request's message,
-    /// which counts from the start.
+    /// which counts from the start. The request gets a [`Bill`], so it passes the gate of each tenant whose database it uses,
+    /// and is billed there. `consumer` only selects its share of memory and threads.
     ///
     /// # Errors
     /// The error of `work`. If the request was refused memory or interrupted at its deadline, the error for that
@@ -87,26 +88,53 @@ impl Requests {
         deadline: &Deadline,
         work: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
-        let account = Abandon(self.account(consumer, deadline));
+        let account = self.account(consumer, deadline).billed_to(Some(Bill::new(&self.memory)));
+        self.run_in(account, weight, bytes, deadline, work).await
+    }
+
+    /// Like [`Requests::run`], for work on the member's own behalf, which no tenant's state refuses and no tenant pays for.
+    ///
+    /// # Errors
+    /// As [`Requests::run`].
+    pub async fn run_as_member<T>(
+        &self,
+        consumer: Consumer,
+        weight: Weight,
+        bytes: usize,
+        deadline: &Deadline,
+        work: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        self.run_in(self.account(consumer, deadline), weight, bytes, deadline, work).await
+    }
+
+    async fn run_in<T>(
+        &self,
+        account: Account,
+        weight: Weight,
+        bytes: usize,
+        deadline: &Deadline,
+        work: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let account = Abandon(account);
         account.0.set(bytes);
-        self.memory.meter().count_operation(consumer);
         let result = self.measure(&account.0, weight, || {}, work).await;
         account.0.shortage().map_or(result, |shortage| Err(refusal(shortage, deadline)))
     }
 
     /// Like [`Requests::run`], for a write, which passes what it allocates on to Raft. Other threads free that memory,
-    /// so the count is reset after each poll, and only what the write needs between two waits is limited.
+    /// so the count is reset after each poll, and only what the write needs between two waits is limited. `bill` is that of the
+    /// request that has begun the write.
     ///
     /// # Errors
     /// The write was refused memory, or was interrupted at its deadline. The output of `work` is then discarded.
     pub async fn run_write<T>(
         &self,
-        consumer: Consumer,
+        (consumer, bill): (Consumer, Option<Bill>),
         weight: Weight,
         deadline: &Deadline,
         work: impl Future<Output = T>,
     ) -> Result<T, ServiceError> {
-        let account = self.account(consumer, deadline);
+        let account = self.account(consumer, deadline).billed_to(bill);
         let result = self.measure(&account, weight, || account.set(0), work).await;
         account.shortage().map_or(Ok(result), |shortage| Err(refusal(shortage, deadline)))
     }

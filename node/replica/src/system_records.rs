@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use coffer_proto::internal::v1::PutSystemRecord;
+use coffer_proto::internal::v1::{CommandResult, PutSystemRecord};
 use coffer_storage::raft::Raft;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
@@ -86,7 +86,7 @@ pub async fn remove(
 
 /// Returns an otherwise empty `PutSystemRecord` with the condition `expect`. An expected revision of 0 means that the
 /// record must not exist.
-fn with_condition(expect: Expect) -> PutSystemRecord {
+pub(crate) fn with_condition(expect: Expect) -> PutSystemRecord {
     PutSystemRecord {
         expected_revision: if let Expect::Revision(revision) = expect { revision } else { 0 },
         unconditional: expect == Expect::Anything,
@@ -99,7 +99,11 @@ fn with_condition(expect: Expect) -> PutSystemRecord {
 /// # Errors
 /// See [`PutError`]. Only after `Unknown` can the change have taken effect.
 pub async fn send(raft: &Raft, record: PutSystemRecord, limit: Duration) -> Result<u64, PutError> {
-    let result = propose_record(raft, record, limit).await;
+    revision_after(propose_record(raft, record, limit).await)
+}
+
+/// Returns the new revision from the outcome of a proposed write or removal.
+pub(crate) fn revision_after(result: Result<CommandResult, ServiceError>) -> Result<u64, PutError> {
     let result = result.map_err(|error| match error {
         ServiceError::NotLeader(hint) => PutError::NotLeader(hint),
         other => PutError::Unknown(other.to_string()),

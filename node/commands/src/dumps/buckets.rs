@@ -47,6 +47,8 @@ impl Series {
         options: CollectionOptions,
     ) -> Result<Option<Self>, ServiceError> {
         let Some(series) = options.time_series else { return Ok(None) };
+        // The buckets of a temporary time series are as private as its measurements.
+        crate::write::validate_removed(database, name)?;
         let bucketing = series.bucketing.unwrap_or_default();
         let rounding_seconds = match bucketing.granularity.as_str() {
             "seconds" => 60,

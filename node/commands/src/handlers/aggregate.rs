@@ -6,7 +6,6 @@ use coffer_access::{Resource, Right};
 use coffer_document::ErrorCode;
 use coffer_document::{
     DocumentError, MergeStage, Output, Pipeline, WhenMatched, WhenNotMatched, decode_argument,
-    validate_database_name,
 };
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::transaction::not_supported;
@@ -24,6 +23,7 @@ use crate::query::read_collation;
 use crate::read::{NOT_YET_KNOWN, Query, hint as read_hint, refuse_oplog, validate_names, variables};
 use crate::reply::{Page, Reply};
 use crate::transactions::check_pipeline;
+use crate::write::validate_target;
 
 /// The parsed arguments of an aggregation.
 pub struct Aggregation {
@@ -119,7 +119,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if !query.pipeline.last().is_some_and(is_output) {
         return reply(call, query, first, namespace).await;
     }
-    let database = call.database.clone();
+    let database = call.database_of_pipeline(query.collection.as_deref());
     let scope = call.scope();
     if call.names_linearizable() {
         return Err(DocumentError::invalid_options(
@@ -169,7 +169,7 @@ pub async fn reply(
     first: First,
     namespace: String,
 ) -> Result<Reply, ServiceError> {
-    let database = call.database.clone();
+    let database = call.database_of_pipeline(query.collection.as_deref());
     let scope = call.scope();
     first
         .of_read(call, namespace, move |serving, cancel| {
@@ -191,7 +191,7 @@ async fn require_output(call: &Call, output: &Output, bypass_validation: bool) -
         collection: &target.collection,
     };
     // Reserved databases can be read, but not written.
-    validate_database_name(target.database)?;
+    validate_target(target.database, target.collection)?;
     call.require_write(rights_of(output), target, bypass_validation).await
 }
 

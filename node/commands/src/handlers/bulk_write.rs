@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bson::doc;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
-use coffer_document::{DocumentError, decode_document, validate_namespace};
+use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::{DeleteDocuments, UpdateDocuments};
 use coffer_replica::{Refusal, ServiceError};
 
@@ -17,7 +17,7 @@ use crate::first_batch::First;
 use crate::query::write_collation;
 use crate::reply::{Messages, Reply, count, position};
 use crate::timestamps::EmptyTimestamps;
-use crate::write::{Done, Outcome, Statement, run_in_databases};
+use crate::write::{Done, Outcome, Statement, run_in_databases, validate_target};
 
 /// What the reply calls its list of results.
 const NAMESPACE: &str = "admin.$cmd.bulkWrite";
@@ -118,7 +118,7 @@ fn read_namespaces(namespaces: &[Bytes]) -> Result<(Vec<String>, Vec<Collection>
         let (of, collection) = name.split_once('.').ok_or_else(|| {
             DocumentError::invalid_namespace("'ns' must be a namespace such as shop.orders")
         })?;
-        validate_namespace(of, collection)?;
+        validate_target(of, collection)?;
         let database = *places.entry(of).or_insert_with(|| {
             databases.push(of.to_owned());
             databases.len() - 1

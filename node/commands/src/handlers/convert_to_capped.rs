@@ -2,7 +2,7 @@
 
 use bson::Document;
 use coffer_access::Right;
-use coffer_document::{DocumentError, validate_namespace};
+use coffer_document::DocumentError;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{Cap, EvictDocuments, ModifyCollection};
 use coffer_replica::ServiceError;
@@ -12,6 +12,7 @@ use crate::call::{Call, collection};
 use crate::capped::read_bytes;
 use crate::output::{CappedCopy, Namespace};
 use crate::reply::Reply;
+use crate::write::validate_target;
 
 /// Caps a collection, and answers when only the newest documents that fit are left. If it is interrupted, the leader
 /// evicts the rest.
@@ -42,7 +43,7 @@ pub async fn clone(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
     let name = collection(call, &mut arguments)?;
     let target = arguments.text("toCollection")?;
     let target = arguments.required("toCollection", target)?.to_owned();
-    validate_namespace(&call.database, &target)?;
+    validate_target(&call.database, &target)?;
     call.require(Right::Find, call.resource(&name)).await?;
     call.require_write(
         &[Right::Insert, Right::CreateIndex, Right::ConvertToCapped],

@@ -77,7 +77,10 @@ async fn explanation(
     mut operation: Operation,
     verbosity: Verbosity,
 ) -> Result<Document, ServiceError> {
-    let database = call.database.clone();
+    let database = match &operation {
+        Operation::Aggregate(query) => call.database_of_pipeline(query.collection.as_deref()),
+        _ => call.database.clone(),
+    };
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let explained = call.read("the command was explained", move |serving| {

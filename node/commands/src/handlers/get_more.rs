@@ -4,6 +4,7 @@ use std::pin::pin;
 
 use bson::Document;
 use bson::raw::RawBsonRef;
+use coffer_access::Right;
 use coffer_replica::{Refusal, ServiceError, blocking};
 
 use crate::arguments::Arguments;
@@ -33,6 +34,13 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     call.require(lease.right(), call.resource(collection)).await?;
     if let Some(needs) = lease.needs() {
         needs.confirm(&call.context.access, &call.caller.identity).await?;
+    }
+    // A cursor that needs only a login, and whose user has no rights in the database, has read nothing of that database.
+    if (lease.right() != Right::Login || call.has_rights_in_database())
+        && let Err(error) = call.pass_gate()
+    {
+        lease.put_back(reader);
+        return Err(error);
     }
     let waits = matches!(reader, Reader::Tail(_));
     let shape = lease.shape();

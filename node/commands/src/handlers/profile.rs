@@ -18,6 +18,7 @@ use crate::reply::{Reply, count, long};
 /// Changes the settings of the database, and returns those from before.
 pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     validate_names(&call.database, None)?;
+    call.pass_gate()?;
     let monitor = &call.context.monitor;
     let serving = call.context.serving()?;
     let changes = !only_reads_profile(&arguments);
@@ -73,6 +74,7 @@ fn filter(given: RawBsonRef<'_>) -> Result<Option<Arc<(Document, Filter)>>, Refu
 pub async fn define(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     validate_names(&call.database, None)?;
     call.require(Right::EnableProfiler, call.resource("")).await?;
+    call.pass_gate()?;
     arguments.ignore(&[call.spec.name, "capped"]);
     let size = arguments.count("size")?.map_or(DEFAULT_BYTES, |size| size.min(MAX_BYTES as u64) as usize);
     arguments.finish()?;
@@ -111,6 +113,7 @@ pub fn listing(call: &Call) -> Option<Document> {
 
 /// Its documents, the oldest first. Those who may only read the database don't learn who else uses it.
 pub fn documents(call: &Call) -> Result<Vec<Document>, ServiceError> {
+    call.pass_gate()?;
     let engine = &call.context.serving()?.engine;
     let entries =
         call.context.monitor.profiler.read(engine, &call.database, |profile| profile.collection.clone());

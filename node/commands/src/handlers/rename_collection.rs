@@ -2,8 +2,8 @@
 
 use bson::Document;
 use coffer_access::{Resource, Right};
+use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
-use coffer_document::{DocumentError, validate_namespace};
 use coffer_proto::internal::v1::RenameCollection;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Refusal, ServiceError};
@@ -12,6 +12,7 @@ use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::output::{Namespace, Relocation};
 use crate::reply::Reply;
+use crate::write::{validate_removed, validate_target};
 
 /// Gives a collection another name.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
@@ -19,6 +20,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let to = arguments.text("to")?;
     let (database, name) = split(arguments.required("renameCollection", from)?)?;
     let (target, to) = split(arguments.required("to", to)?)?;
+    validate_removed(database, name)?;
+    validate_target(target, to)?;
     let drop_target = arguments.flag("dropTarget")?;
     // No collection of a client is temporary.
     arguments.ignore(&["stayTemp"]);
@@ -87,6 +90,5 @@ fn split(namespace: &str) -> Result<(&str, &str), Refusal> {
     let (database, collection) = namespace
         .split_once('.')
         .ok_or_else(|| DocumentError::invalid_namespace("expected a namespace such as shop.orders"))?;
-    validate_namespace(database, collection)?;
     Ok((database, collection))
 }

@@ -18,13 +18,14 @@ pub const NOT_YET_KNOWN: DatabaseId = ADMIN;
 /// collections: errors in a query are still found, and a pipeline without a collection returns its rows. Blocks.
 ///
 /// # Errors
-/// The query is invalid, or this member fails.
+/// The gate refuses the database, the query is invalid, or this member fails.
 pub fn in_database<T>(
     serving: &Serving,
     name: &str,
     what: &'static str,
     read: impl FnOnce(DatabaseId) -> Result<T, StorageError>,
 ) -> Result<T, ServiceError> {
+    serving.engine.databases().gate().admit(name)?;
     read(serving.engine.databases().id(name).unwrap_or(ADMIN)).map_err(|error| read_error(what, error))
 }
 

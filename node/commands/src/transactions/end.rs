@@ -47,6 +47,11 @@ impl Transactions {
                     Ok(transaction) => {
                         let services = services.clone();
                         let deadline = *deadline;
+                        // Here, because the task below doesn't have the request's bill.
+                        if let Err(error) = transaction.admit_commit(serving.engine.transactions()) {
+                            last.end_if(|_| true, Stage::Aborted(Abort::Failed));
+                            return Err(ServiceError::in_transaction("commit", &error));
+                        }
                         let commit = detached(async move {
                             let _turn = turn;
                             last.commit(&services, &serving, *transaction, &deadline).await

@@ -155,15 +155,18 @@ pub async fn run_in_databases(
         }
         for (target, inserts) in targets.iter_mut().zip(inserts) {
             if inserts.is_some() && is_split_by_locks {
-                if write.check_admitted(target.name).is_ok() {
+                if write.admit(target.name).is_ok() {
                     write.wake(target.name).await?;
                 }
                 target.check_lock(write);
             }
             match inserts.filter(|_| target.barrier.is_none()) {
-                Some(true) => {
-                    write.database_or_new(target.name).await?;
-                }
+                Some(true) => match write.database_or_new(target.name).await {
+                    Err(ServiceError::Refused(refusal)) if refusal.is_barrier() && is_split_by_locks => {
+                        target.barrier = Some(refusal);
+                    }
+                    created => _ = created?,
+                },
                 Some(false) => target.is_there = write.existing_database(target.name).await?.is_some(),
                 None => {}
             }
@@ -256,7 +259,7 @@ impl Target<'_> {
     fn check_lock(&mut self, write: &Write) {
         if self.barrier.is_none() {
             self.barrier = write
-                .check_admitted(self.name)
+                .admit(self.name)
                 .err()
                 .or_else(|| write.serving.engine.tenants().refusal(self.name))
                 .map(Refusal::from);

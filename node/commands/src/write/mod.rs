@@ -9,7 +9,7 @@ use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_keys::Keys;
-use coffer_memory::Consumer;
+use coffer_memory::{Bill, Consumer};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
 use coffer_replica::{
@@ -17,6 +17,7 @@ use coffer_replica::{
     detached, linearize, refuse_unless_leader,
 };
 use coffer_storage::Feature;
+use coffer_storage::sequencer::Origin;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
@@ -30,6 +31,7 @@ mod databases;
 mod delete;
 mod insert;
 mod insert_batch;
+mod targets;
 mod update;
 
 pub use batch::{AT_ONCE, Done, Outcome, Statement, run as run_batch, run_in_databases};
@@ -37,6 +39,7 @@ pub use databases::{DroppedDatabase, run as run_drop_database};
 pub use delete::run as run_delete;
 pub use insert::{Inserted, run as run_insert};
 pub use insert_batch::{IdSource, InsertBatch, check_size as check_insert_size};
+pub use targets::{validate_removed, validate_target};
 pub use update::run as run_update;
 
 /// What a write needs: the databases as this member has them, and the way to propose.
@@ -52,8 +55,6 @@ pub struct Write {
     ids_number: u64,
     new_databases: Arc<Mutex<()>>,
     keys: Arc<Keys>,
-    /// Whether it may write to the databases of a tenant whose requests are refused.
-    is_restore: bool,
     pub(crate) abandoned: Arc<AbandonedCollections>,
 }
 
@@ -81,9 +82,9 @@ impl Write {
         &self.serving
     }
 
-    /// Lets it write to the databases of a tenant that is suspended, or is being brought back.
+    /// Lets it write to the databases of a tenant that is suspended, is being brought back, or is at its quota.
     pub fn mark_as_restore(&mut self) {
-        self.is_restore = true;
+        self.commands.origin = Origin::Member;
     }
 
     /// Whether it is a statement of a transaction.
@@ -192,6 +193,7 @@ where
     let requests = context.member.requests().clone();
     let weight = Weight::current();
     let consumer = Consumer::current();
+    let bill = Bill::current();
     let is_plain = transaction.is_none();
     let place = context.writes.enter_for(consumer, bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone(), place);
@@ -215,16 +217,17 @@ where
         ids_number,
         new_databases,
         keys: context.access.keys.clone(),
-        is_restore: false,
         abandoned: context.abandoned.clone(),
     }));
     detached(async move {
         let result =
-            requests.run_write(consumer, weight, &deadline, write).await.map_err(|error| match error {
-                // It has replaced the write's own result, which may have left a proposal open.
-                ServiceError::Deadline(_) if is_plain => error.after_effect(),
-                error => error,
-            });
+            requests.run_write((consumer, bill), weight, &deadline, write).await.map_err(
+                |error| match error {
+                    // It has replaced the write's own result, which may have left a proposal open.
+                    ServiceError::Deadline(_) if is_plain => error.after_effect(),
+                    error => error,
+                },
+            );
         result.map_err(|error| begun.interrupt(error))?.map_err(|error| begun.adjust(error))
     })
     .await
@@ -261,21 +264,24 @@ impl Write {
         let tenants = self.serving.engine.tenants();
         tenants.check_copy(tenants.of_name(from), to)?;
         for name in [from, to] {
-            self.check_admitted(name)?;
+            self.admit(name)?;
             opened(&self.serving, name, &self.deadline).await?;
         }
         Ok(())
     }
 
-    fn check_admitted(&self, database: &str) -> Result<(), DocumentError> {
-        let tenants = self.serving.engine.tenants();
-        if self.is_restore || !tenants.exist() { Ok(()) } else { tenants.check_admitted(database) }
+    /// Passes the gate of a database that is looked up by name. The database's sequencer checks the gate again.
+    fn admit(&self, database: &str) -> Result<(), DocumentError> {
+        match self.commands.origin {
+            Origin::Client => self.serving.engine.databases().gate().admit(database),
+            Origin::Member => Ok(()),
+        }
     }
 
     /// Waits while an idle tenant's key is fetched. Every lookup of a database does so, because a command can write to other
     /// databases than the one that it was sent to.
     async fn wake(&self, database: &str) -> Result<(), ServiceError> {
-        self.check_admitted(database)?;
+        self.admit(database)?;
         opened(&self.serving, database, &self.deadline)
             .await
             .map_err(|error| self.commands.after_begin(error))
@@ -327,10 +333,12 @@ impl Write {
         }
         self.serving.engine.databases().space().check_growth()?;
         Box::pin(coffer_keys::tenants::sign_up(&self.keys, &self.serving, name)).await?;
-        if !self.is_restore {
-            self.serving.engine.tenants().check_admitted(name)?;
-        }
+        self.admit(name)?;
         self.serving.engine.tenants().check_new_name(name)?;
+        if self.commands.origin == Origin::Client {
+            let room = self.serving.engine.databases().gate().check_room_for_database(name);
+            room.map_err(|error| ServiceError::from_storage("check a quota", &error))?;
+        }
         let action = Action::CreateDatabase(CreateDatabase { name: name.to_owned() });
         let result = self.commands.propose_idempotent(action, term, turn).await?;
         Ok(DatabaseId(result.database_id))

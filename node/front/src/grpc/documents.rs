@@ -78,7 +78,6 @@ async fn typed<
     let deadline = deadline(metadata, context.member.limits())?;
     let database = request.resource().database.to_owned();
     let collection = request.resource().collection.to_owned();
-    tenants::check_admitted(context, &database)?;
     tenants::await_opening(context, &database, &deadline).await?;
     let command = coffer_commands::spec_of(R::COMMAND).ok_or(ServiceError::Internal)?;
     let operation = Operation { command, database: &database, collection: &collection };

@@ -138,8 +138,9 @@ async fn stream(
         return Ok(FindStream::whole(first_batch(&mut cursor, batch_documents, bytes)?));
     }
     // Opened and begun in one go: most answers are one batch.
+    let name = database.clone();
     let opened = blocking("the first documents were found", place, &deadline, move || {
-        let mut cursor = scope.open(&serving, &database, query, cancel)?;
+        let mut cursor = scope.open(&serving, &name, query, cancel)?;
         let first = first_batch(&mut cursor, batch_documents, bytes)?;
         Ok((cursor, first))
     });
@@ -149,6 +150,7 @@ async fn stream(
     }
     let task = CursorTask {
         cursor,
+        database,
         applied_index: first.applied_index,
         batch_documents,
         batch_bytes: bytes,

@@ -15,7 +15,7 @@ use coffer_commands::cursors::{Rows, StreamPlace};
 use coffer_memory::Consumer;
 use coffer_proto::v1::FindResponse;
 use coffer_replica::{
-    Deadline, Gate, GivenUp, Member, MemberState, NotServing, Requests, ServiceError, Weight, blocking,
+    Deadline, Gate, GivenUp, Member, MemberState, NotServing, ServiceError, Weight, blocking,
 };
 use coffer_storage::Cursor;
 use futures::Stream;
@@ -78,6 +78,8 @@ struct Rest {
 pub struct CursorTask {
     /// What is left to be read.
     pub cursor: Cursor,
+    /// The name of the cursor's database, whose gate each batch passes.
+    pub database: String,
     /// Of the view that is read.
     pub applied_index: u64,
     /// The most documents of one batch.
@@ -109,7 +111,8 @@ impl CursorTask {
                 batch_documents: self.batch_documents,
                 batch_bytes: self.batch_bytes,
                 reads: self.reads.clone(),
-                requests: member.requests().clone(),
+                member: member.clone(),
+                database: self.database,
             };
             let deadline = self.deadline.map(|deadline| deadline.at());
             let stopped = member.draining().cancelled();
@@ -139,7 +142,8 @@ struct Reading {
     batch_documents: usize,
     batch_bytes: usize,
     reads: Gate,
-    requests: Requests,
+    member: Arc<Member>,
+    database: String,
 }
 
 async fn read_on(
@@ -148,7 +152,15 @@ async fn read_on(
     reading: &Reading,
     place: &StreamPlace,
 ) -> Result<(), ServiceError> {
-    let Reading { consumer, applied_index, batch_documents, batch_bytes, ref reads, ref requests } = *reading;
+    let Reading {
+        consumer,
+        applied_index,
+        batch_documents,
+        batch_bytes,
+        ref reads,
+        ref member,
+        ref database,
+    } = *reading;
     loop {
         let held = cursor.query_bytes() + cursor.held_bytes();
         let room = tokio::select! {
@@ -161,11 +173,15 @@ async fn read_on(
         if !cursor.is_done() {
             let deadline = Deadline::after(BATCH_LIMIT);
             let entered = reads.enter_for(consumer, 0, &deadline).await?;
+            let serving = member.serving()?;
+            let database = database.clone();
             let read = blocking("the next documents were found", entered, &deadline, move || {
+                serving.engine.databases().gate().admit(&database)?;
                 let documents = Rows::next_batch(&mut cursor, batch_documents, batch_bytes)?;
                 Ok((cursor, documents))
             });
-            (cursor, documents) = requests.run(consumer, Weight::Light, held, &deadline, read).await?;
+            (cursor, documents) =
+                member.requests().run(consumer, Weight::Light, held, &deadline, read).await?;
         }
         // The end is seen late where nothing more matches.
         if documents.is_empty() {

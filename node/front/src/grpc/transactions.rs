@@ -5,10 +5,11 @@ use coffer_commands::Context;
 use coffer_commands::cursors::Client;
 use coffer_commands::read::Scope;
 use coffer_commands::transactions::{Start, Statement};
+use coffer_memory::Consumer;
 use coffer_proto::v1;
 use coffer_proto::v1::transactions_server::Transactions;
 use coffer_proto::wire::TRANSACTION_METADATA;
-use coffer_replica::{Boxed, Deadline, Refusal, RetryToken, ServiceError};
+use coffer_replica::{Boxed, Deadline, Refusal, RetryToken, ServiceError, Weight};
 use coffer_storage::transaction::Isolation;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
@@ -118,9 +119,10 @@ impl Transactions for TransactionsService {
         self.answer("Commit", request, |context, who, deadline, message| {
             Box::pin(async move {
                 let id = of_user(who, &parse_id(&message.transaction)?);
-                Ok(v1::CommitResponse {
-                    applied_index: context.transactions.commit(context, &id, &deadline).await?,
-                })
+                let commit = context.transactions.commit(context, &id, &deadline);
+                let consumer = Consumer::user(who.owner());
+                let committed = context.member.requests().run(consumer, Weight::Light, 0, &deadline, commit);
+                Ok(v1::CommitResponse { applied_index: committed.await? })
             })
         })
         .await

@@ -8,7 +8,8 @@ use coffer_commands::write::{
     DroppedDatabase, InsertBatch, check_insert_size, run_delete, run_drop_database, run_insert, run_update,
     stages_to_bytes,
 };
-use coffer_document::{DocumentError, validate_database_name, validate_namespace};
+use coffer_commands::write::{validate_removed, validate_target};
+use coffer_document::{DocumentError, validate_database_name};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{
     CreateCollection, DeleteDocuments, DropCollection, IndexReference, UpdateDocuments,
@@ -32,7 +33,7 @@ pub async fn insert(
     request: InsertRequest,
 ) -> Result<InsertResponse, ServiceError> {
     let InsertRequest { database, collection, documents, unordered, retry_token } = request;
-    validate_namespace(&database, &collection)?;
+    validate_target(&database, &collection)?;
     let bytes = documents.iter().map(Bytes::len).sum();
     let unordered = unordered && scope.transaction().is_none();
     let inserted = write(context, metadata, &scope, retry_token, bytes, move |mut write| async move {
@@ -100,7 +101,7 @@ pub async fn update(
         r#let,
         sort,
     } = request;
-    validate_namespace(&database, &collection)?;
+    validate_target(&database, &collection)?;
     let is_pipeline = !pipeline.is_empty();
     if update.is_empty() != is_pipeline {
         return Err(Refusal::argument("an update requires either an update document or a pipeline").into());
@@ -144,7 +145,7 @@ pub async fn delete(
     request: DeleteRequest,
 ) -> Result<DeleteResponse, ServiceError> {
     let DeleteRequest { database, collection, filter, multi, retry_token, hint, r#let } = request;
-    validate_namespace(&database, &collection)?;
+    validate_target(&database, &collection)?;
     let action = DeleteDocuments {
         collection,
         filter: document_or_empty(filter),
@@ -169,7 +170,7 @@ pub async fn create_collection(
     request: CreateCollectionRequest,
 ) -> Result<CreateCollectionResponse, ServiceError> {
     let CreateCollectionRequest { database, collection, retry_token } = request;
-    validate_namespace(&database, &collection)?;
+    validate_target(&database, &collection)?;
     write(context, metadata, &scope, retry_token, 0, move |mut write| async move {
         let create = |database_id| {
             Action::CreateCollection(CreateCollection {
@@ -193,7 +194,7 @@ pub async fn drop_collection(
     request: DropCollectionRequest,
 ) -> Result<DropCollectionResponse, ServiceError> {
     let DropCollectionRequest { database, collection, retry_token } = request;
-    validate_namespace(&database, &collection)?;
+    validate_removed(&database, &collection)?;
     write(context, metadata, &scope, retry_token, 0, move |mut write| async move {
         let drop =
             |database_id| Action::DropCollection(DropCollection { database_id, name: collection.clone() });

@@ -79,6 +79,7 @@ pub async fn drop_databases(
             if even_if_locked { serving.now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
         Ok(())
     };
+    // No write of a client follows this record in the log, so any later index has the tenant's last state.
     let (mut tenant, _) = store::edit(serving, tenant, close).await?;
     let is_erased = tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0);
     let plain = if is_erased && tenant.removed_ms == 0 { tenants.unconverted(&tenant) } else { Vec::new() };

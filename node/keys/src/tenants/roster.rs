@@ -187,9 +187,12 @@ impl<'a> Roster<'a> {
             let is_live = records
                 .named(&former.name)
                 .is_some_and(|(record, _)| record.id == id.0 && !store::is_gone(record));
+            // A removed tenant keeps its usage while it has its record, because a restore can bring the tenant back.
+            if records.named(&former.name).is_none_or(|(record, _)| record.id != id.0) {
+                self.keys.member.requests().memory().meter().forget(id.0);
+            }
             if !is_live && self.known.remove(&id).is_some() {
                 self.end(id);
-                self.keys.member.requests().memory().meter().forget(id.0);
                 let engine = self.serving.engine.clone();
                 drop(spawn_blocking(move || engine.tenants().forget(id)));
             }

@@ -8,6 +8,7 @@
 
 mod joining;
 mod switch;
+mod tenant_state;
 
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZero;
@@ -15,10 +16,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_keyring::DatabaseId;
-use coffer_memory::{Consumer, Mode, Pool};
+use coffer_memory::{Bill, Consumer, Mode, Pool};
 use coffer_proto::internal::v1::CommandResult;
 use coffer_storage::raft::Raft;
-use coffer_storage::sequencer::{Commit, Request, Search, Sequencer, Step, are_short};
+use coffer_storage::sequencer::{Commit, Origin, Request, Search, Sequencer, Step, are_short};
 use coffer_storage::transaction::Queued as Locked;
 use coffer_storage::write_stages::WriteTrace;
 use coffer_storage::{Engine, StorageError, blocking};
@@ -80,7 +81,8 @@ pub(crate) enum Sequenced {
 pub(crate) enum Work {
     /// Evaluate and propose a write. A long evaluation is interrupted at the deadline.
     Write(Request, Deadline),
-    /// Lend the sequencer to the commit of a transaction, or the switch of a tenant's restore, in this term.
+    /// Lend the sequencer to the commit of a transaction, the switch of a tenant's restore, or a change of a tenant's state, in
+    /// this term.
     Lend(u64),
     /// Commit a transaction. The loans are the sequencers of all its other databases.
     Commit(Arc<Commit>, Vec<Loan>),
@@ -127,6 +129,8 @@ struct Job {
     work: Work,
     /// Whose share of threads and memory the evaluation uses.
     consumer: Consumer,
+    /// The bill of the client whose write is evaluated.
+    bill: Option<Bill>,
     trace: Option<Arc<WriteTrace>>,
     caller: Caller,
     /// The callers of later jobs whose inserts were combined into this job's entry.
@@ -181,7 +185,9 @@ impl Sequencers {
             tokio::spawn(Task::new(self.clone(), database).run(jobs));
             queue
         });
-        let job = Job { work, consumer: Consumer::current(), trace, caller, joined: Vec::new() };
+        let is_of_client = matches!(&work, Work::Write(request, _) if request.origin == Origin::Client);
+        let bill = Bill::current().filter(|_| is_of_client);
+        let job = Job { work, consumer: Consumer::current(), bill, trace, caller, joined: Vec::new() };
         queue.try_send(job).map_err(|_| overloaded("writes"))?;
         Ok(ticket)
     }
@@ -202,6 +208,7 @@ impl Sequencers {
         {
             let account =
                 self.engine.databases().memory().account(consumer, deadline.at().into_std(), deadline.left());
+            let account = account.billed_to(Bill::current());
             if blocking(|| account.measure(Mode::Pace, || search.advance(SEARCH_SLICE)))
                 && !deadline.is_over()
             {
@@ -374,7 +381,7 @@ impl Task {
                             deadline.at().into_std(),
                             Duration::ZERO,
                         );
-                        account.measure(Mode::Pace, sequence)
+                        account.billed_to(job.bill.clone()).measure(Mode::Pace, sequence)
                     } else {
                         sequence()
                     }

@@ -6,6 +6,7 @@ mod matrix;
 mod reach;
 mod roles;
 mod shares;
+mod tenants;
 mod users;
 mod visitor;
 

@@ -14,6 +14,7 @@ mod indexes;
 mod kinds;
 mod output;
 mod profiler;
+mod reaching;
 mod reads;
 mod search;
 mod stock_clients;
@@ -30,6 +31,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 pub use self::arguments::{as_of_driver, samples};
+pub use self::reaching::ways_to_a_database;
 use super::{ReplicaSet, TestMember, bson, document, limits, reason, token, until};
 
 /// The database of these tests.

@@ -55,10 +55,8 @@ pub struct TenantKeyState {
     signals: Arc<Signals>,
     /// Wakes the threads that are blocked in `wait_while`.
     changed: (Mutex<()>, Condvar),
-    /// The last comparison of the tenant's size with its storage quota.
+    /// The tenant's size, as last measured for its storage quota.
     pub(super) measurement: Mutex<Option<Measurement>>,
-    /// Refers to the tenant's `QuotaWaiver`. The quota is not enforced while that waiver exists.
-    pub(super) quota_waiver: Mutex<Weak<()>>,
 }
 
 /// What this member has of a tenant's key.
@@ -119,7 +117,6 @@ impl TenantKeyState {
             signals,
             changed: Default::default(),
             measurement: Mutex::default(),
-            quota_waiver: Mutex::default(),
         })
     }
 

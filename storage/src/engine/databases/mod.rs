@@ -7,6 +7,7 @@
 //! database and opening a closed one don't take that lock.
 
 mod checkpoint;
+mod gate;
 mod key_state;
 mod names;
 mod note;
@@ -34,21 +35,22 @@ use coffer_keyring::{DatabaseId, Keyring, TenantId};
 use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use self::{
+    gate::{Gate, GateState},
+    publication::Publication,
+    source_snapshots::{SourceSnapshotUses, SourceSnapshots},
+};
 pub use self::{
     key_state::{Lock, OPENING_LIMIT, TenantKeyState},
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
-    quota::{QuotaWaiver, check_quota, tenant_bytes, waive_quota},
+    quota::{check_quota, databases_with_excess_events, event_allowance, note_growth, tenant_bytes},
     signals::{Signals, TenantQueue},
     slot::{DatabaseSlot, LatePin},
     snapshot::ReadSnapshot,
     source_snapshots::{SOURCE_SNAPSHOTS_DIR, SourceSnapshotName},
     tenants::REPAIR_MARKER,
-};
-use self::{
-    publication::Publication,
-    source_snapshots::{SourceSnapshotUses, SourceSnapshots},
 };
 use crate::{
     DiskSpace, LogStore, StorageOptions,
@@ -110,6 +112,7 @@ pub struct Databases {
     signals: Arc<Signals>,
     /// A cache of the newest tenant records that were read from the admin database.
     tenant_records: Mutex<Arc<TenantRecords>>,
+    gate: GateState,
     /// The last entry of the log when this member started. After a crash, the files of a database can contain writes up
     /// to this entry.
     last_at_start: Option<LogId>,
@@ -141,6 +144,7 @@ impl Databases {
             has_tenants: AtomicBool::new(false),
             signals: Arc::default(),
             tenant_records: Mutex::default(),
+            gate: GateState::default(),
             last_at_start: log.last_log_id(),
             stopping: AtomicBool::new(false),
             source_snapshot_uses: SourceSnapshotUses::default(),
@@ -167,6 +171,11 @@ impl Databases {
 
     pub(crate) fn log(&self) -> &LogStore {
         &self.log
+    }
+
+    /// The gate that admits the requests of clients to the databases of tenants, and bills them.
+    pub fn gate(&self) -> Gate<'_> {
+        Gate(self)
     }
 
     /// The damaged databases that belong to no tenant.

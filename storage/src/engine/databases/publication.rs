@@ -103,15 +103,18 @@ impl Databases {
     /// The published state of a database, which is opened if necessary.
     ///
     /// # Errors
-    /// As [`Self::instance`].
+    /// As [`Self::instance`]; `Locked` also if this thread works for a client's request that the [gate](Self::gate) refuses.
     pub(crate) fn state(&self, id: DatabaseId) -> Result<State, StorageError> {
+        self.gate().admit_current(id)?;
         Ok(self.published(self.instance(id)?))
     }
 
     /// Returns the `given` state if a query brings its own, as in a transaction. Otherwise returns the published state
     /// of the database `id`, as [`Self::state`] does.
     pub(crate) fn state_or(&self, given: Option<ReadState>, id: DatabaseId) -> Result<State, StorageError> {
-        given.map_or_else(|| self.state(id), |given| Ok(given.0))
+        let Some(given) = given else { return self.state(id) };
+        self.gate().admit_current(given.database())?;
+        Ok(given.0)
     }
 
     /// The published state of an open database.

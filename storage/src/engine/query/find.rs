@@ -124,6 +124,7 @@ impl Queries {
         let Some(id) = only_id(query).filter(|_| is_plain && query.state.is_none()) else { return Ok(None) };
         let slot = self.databases.map().get(database)?;
         let Some(instance) = slot.used_instance() else { return Ok(None) };
+        self.databases.gate().admit_current(database)?;
         let state = self.databases.published(instance);
         // A large document takes long to project, and may have to wait for memory.
         let is_quick = |bytes: &Vec<u8>| bytes.len() < LARGE_DOCUMENT_BYTES;

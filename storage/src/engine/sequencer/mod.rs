@@ -9,6 +9,7 @@
 //! - A proposal that follows a refused one doesn't reach the log: they form a chain.
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
 //!   deletion, a drop, a conversion, or a command that older members evaluate.
+//! - The write of a client passes the gate of its tenant in the step that proposes it.
 //! - Of a tenant's database, nothing but its drop reaches the log unsealed.
 
 mod commit;
@@ -66,6 +67,17 @@ pub struct Request {
     pub meter: Meter,
     /// That of its statement.
     pub continuation: Continuation,
+    /// Whose write it is.
+    pub origin: Origin,
+}
+
+/// Whose write a request is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The write of a client, which the state and the quota of the database's tenant can refuse.
+    Client,
+    /// The member's own work, such as a restore, an expiry or the drops of a tenant's removal.
+    Member,
 }
 
 /// How commands become an entry.
@@ -165,6 +177,7 @@ impl Request {
             turn: None,
             meter: Meter::current(),
             continuation: Continuation::default(),
+            origin: Origin::Client,
         }
     }
 
@@ -220,6 +233,9 @@ impl Sequencer {
             return Ok(Step::TermEnded);
         }
         let databases = manager.databases();
+        if request.origin == Origin::Client {
+            databases.gate().admit_write(self.database)?;
+        }
         let command = &request.commands[0];
         // Each member destroys keys of its own, so a drop stays a command.
         let is_drop = matches!(command.action, Some(Action::DropDatabase(_)));
@@ -323,7 +339,13 @@ impl Sequencer {
                     _ => {
                         // The retry of a write that has taken effect must get its result, also on a full disk.
                         if !effect.result.replayed {
-                            growth::check_command(manager.databases(), self.database, command)?;
+                            let written = (command, &effect.changes);
+                            growth::check_command(
+                                manager.databases(),
+                                self.database,
+                                written,
+                                request.origin,
+                            )?;
                         }
                         // A deadline must not leave the overlay half changed.
                         coffer_memory::exempt(|| {

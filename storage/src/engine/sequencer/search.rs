@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use coffer_proto::internal::v1::{Command, CommandResult, ScanWindow, command::Action};
 
-use super::{Continuation, Grouping, Request, evaluate_contained};
+use super::{Continuation, Grouping, Origin, Request, evaluate_contained};
 use crate::engine::{
     evaluate::{Evaluator, Leading, is_in_index},
     state::State,
@@ -21,6 +21,7 @@ pub struct Search {
     state: State,
     command: Command,
     term: u64,
+    origin: Origin,
     continuation: Continuation,
     /// Whether all earlier windows were searched in the same state.
     is_whole: bool,
@@ -67,7 +68,8 @@ impl Search {
         let is_whole = after.is_empty()
             || window_of(command.action.as_ref()).is_none_or(|window| window.after.is_empty());
         let continuation = request.continuation.clone();
-        let mut search = Self { state, command, term: request.term, continuation, is_whole };
+        let mut search =
+            Self { state, command, term: request.term, origin: request.origin, continuation, is_whole };
         search.move_to(after);
         search
     }
@@ -95,6 +97,7 @@ impl Search {
     pub fn into_request(self) -> Request {
         Request {
             continuation: self.continuation,
+            origin: self.origin,
             ..Request::new(self.term, vec![self.command], Grouping::Alone)
         }
     }

@@ -10,7 +10,7 @@ use coffer_keyring::planted;
 use coffer_proto::internal::v1::EventKind;
 
 use super::{
-    Batch, Namespaces, Position, Shape, Start, Streams, Tail, Wanted, Watched, Watcher,
+    Batch, Image, Namespaces, Position, Shape, Start, Streams, Tail, Wanted, Watched, Watcher,
     database_filter::DatabaseFilter,
     merge::{Covered, Found},
     required::RequiredImages,
@@ -72,13 +72,16 @@ impl ChangeStream {
         visible: &Namespaces,
     ) -> Result<Self, StorageError> {
         let StreamRequest { watched, start, shape, pipeline: stages, variables, splits, cluster } = request;
+        if let Some(name) = watched.database() {
+            streams.databases.gate().admit(name).map_err(StorageError::Locked)?;
+        }
         let pipeline = EventPipeline::parse(&stages, &variables)?;
         let tokens = Tokens { cluster, clock: streams.databases.clock().clone(), earliest: ClusterTime(0) };
         let required = RequiredImages::new(shape, &stages, &variables)?;
         // A stream of one database ends with it, whatever it filters for.
         let databases =
             Arc::new(DatabaseFilter::new(if watched == Watched::Set { &stages } else { &[] }, &variables));
-        let is_wanted = |name: &str| visible.touches(name) && !databases.excludes(name);
+        let is_wanted = |name: &str| touches(streams, visible, name) && !databases.excludes(name);
         // A stream that starts at a wall time needs no key of a tenant that has not written since.
         let is_searched = |name: &str| {
             let is_older = |wall_ms| streams.databases.is_locked_and_unchanged_since(name, wall_ms);
@@ -161,7 +164,7 @@ impl ChangeStream {
         self.check_token(streams)?;
         let watched = self.watched.clone();
         let databases = self.databases.clone();
-        let is_wanted = |name: &str| wanted.visible.touches(name) && !databases.excludes(name);
+        let is_wanted = |name: &str| touches(streams, wanted.visible, name) && !databases.excludes(name);
         // An entry that was read to its end must not make the stream open its database, which may be locked by now.
         let position = self.watcher.position;
         let is_passed = watched == Watched::Set && position.number == u32::MAX;
@@ -191,9 +194,13 @@ impl ChangeStream {
             self.watcher.position = Position::end_of(index);
         }
         self.not_before_ms.take_if(|wall_ms| found.wall_ms >= *wall_ms);
-        let is_own = self.not_before_ms.is_none() && self.covers(found) && is_visible(found, visible);
+        let is_own =
+            self.not_before_ms.is_none() && self.covers(found) && is_visible(streams, found, visible);
         if found.position > self.watcher.position {
             if is_own && self.shape.includes(found.event.kind(), found.event.is_of_view) {
+                if self.shows_document(found) {
+                    streams.databases.gate().admit_current(found.database_id)?;
+                }
                 let shown = self.shape.show(&streams.databases, found, &self.tokens.of(found.position))?;
                 self.required.check(&shown)?;
                 if !self.deliver(shown, found.position, batch)? {
@@ -214,6 +221,16 @@ impl ChangeStream {
             return Ok(false);
         }
         Ok(true)
+    }
+
+    /// Whether this stream would show more of a document than its `_id`. Only such events pass the gate of their tenant. The others
+    /// are those that expiry and restores record for a suspended tenant, and they must not end the streams of the whole set.
+    fn shows_document(&self, Found { event, .. }: &Found) -> bool {
+        match event.kind() {
+            EventKind::Insert | EventKind::Update | EventKind::Replace => true,
+            EventKind::Delete => self.shape.before != Image::Off && !event.before.is_empty(),
+            _ => false,
+        }
     }
 
     fn covers(&self, Found { event, position, database_id, .. }: &Found) -> bool {
@@ -283,11 +300,31 @@ impl ChangeStream {
     }
 }
 
+/// Whether `holds` is true of the name of a database, or of the name that stands for all databases of its tenant.
+fn by_name_or_tenant(
+    streams: &Streams,
+    visible: &Namespaces,
+    database: &str,
+    holds: impl Fn(&str) -> bool,
+) -> bool {
+    let tenant = || streams.databases.gate().tenant_name(database);
+    holds(database)
+        || (visible.has_tenants()
+            && tenant().is_some_and(|tenant| holds(&format!("{}{tenant}", Namespaces::TENANT_PREFIX))))
+}
+
+/// Whether any collection of `database` is `visible`.
+fn touches(streams: &Streams, visible: &Namespaces, database: &str) -> bool {
+    by_name_or_tenant(streams, visible, database, |name| visible.touches(name))
+}
+
 /// The drop of a database concerns all who see any of its collections.
-fn is_visible(Found { database, event, .. }: &Found, visible: &Namespaces) -> bool {
+fn is_visible(streams: &Streams, Found { database, event, .. }: &Found, visible: &Namespaces) -> bool {
     event.kind() == EventKind::DropDatabase
-        || visible.includes(database, &event.name)
-        || (event.kind() == EventKind::Rename && visible.includes(database, &event.to))
+        || by_name_or_tenant(streams, visible, database, |name| {
+            visible.includes(name, &event.name)
+                || (event.kind() == EventKind::Rename && visible.includes(name, &event.to))
+        })
 }
 
 impl Tail for ChangeStream {

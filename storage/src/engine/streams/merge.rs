@@ -92,7 +92,10 @@ impl<'a> Covered<'a> {
         let until = Instant::now() + OPENING_LIMIT;
         locks.clone().for_each(|lock| lock.key_state.want());
         locks.for_each(|lock| lock.key_state.wait_while(until, || lock.is_opening()));
-        let states = written.into_iter().map(|(name, slot)| Ok((name, databases.state(slot.id())?)));
+        // A stream passes the gate for each document that it shows. So a suspended tenant ends only the streams that would show its
+        // documents, and not those that merely pass its index builds and trims.
+        let state_of = |id| databases.instance(id).map(|instance| databases.published(instance));
+        let states = written.into_iter().map(|(name, slot)| Ok((name, state_of(slot.id())?)));
         let states = states.collect::<Result<_, StorageError>>()?;
         // Last, and as it is written: a name goes after the record of its drop, but before that is published.
         let admin = if is_older { None } else { Some(State::written(databases.admin()?)) };

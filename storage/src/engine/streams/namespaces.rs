@@ -10,6 +10,15 @@ const ANY: &str = "";
 pub struct Namespaces(BTreeMap<String, BTreeSet<String>>);
 
 impl Namespaces {
+    /// Before the name of a tenant, this makes the name that stands for all databases of that tenant. No database can have such
+    /// a name. The methods here treat it as the name of one database, and a stream resolves it for each event.
+    pub const TENANT_PREFIX: &'static str = "tenant/";
+
+    /// Whether any of its names stands for the databases of a tenant.
+    pub fn has_tenants(&self) -> bool {
+        self.0.keys().any(|name| name.starts_with(Self::TENANT_PREFIX))
+    }
+
     /// Every collection of every database.
     pub fn all() -> Self {
         Self::from_iter([(ANY, ANY)])

@@ -5,7 +5,11 @@ use coffer_proto::internal::v1::{EventsRecord, LostEvents, TrimEvents};
 
 use super::Streams;
 use crate::{
-    engine::{records::EventLog, system::Retention},
+    engine::{
+        databases::{databases_with_excess_events, event_allowance},
+        records::EventLog,
+        system::Retention,
+    },
     error::StorageError,
     raft_types::wire,
 };
@@ -17,6 +21,9 @@ const SLACK_MS_PER_DATABASE: i64 = 100;
 
 /// How far in the future an event can be before its date counts as wrong.
 const MAX_AHEAD_MS: i64 = 24 * 60 * 60 * 1000;
+
+/// How long an event is kept although its tenant's quota has no room for it, so that a stream that keeps up misses nothing.
+const QUOTA_GRACE_MS: i64 = 10_000;
 
 impl Retention {
     fn ms(self) -> i64 {
@@ -42,7 +49,7 @@ fn age_ms(wall_ms: i64, now_ms: Option<i64>) -> i64 {
 }
 
 impl Streams {
-    /// The databases whose events exceed the retention at the time `now_ms`, open or not. If the time is `None`, only the size of the
+    /// The databases whose events exceed the retention at the time `now_ms`, or their tenant's quota, open or not. If the time is `None`, only the size of the
     /// events counts. Blocks.
     ///
     /// # Errors
@@ -51,7 +58,7 @@ impl Streams {
         let retention = self.system.retention()?;
         let count = self.databases.count();
         let is_exceeded = |oldest_ms, bytes| retention.is_exceeded(age_ms(oldest_ms, now_ms), bytes, count);
-        Ok(self.databases.with_work_due(
+        let mut due = self.databases.with_work_due(
             |state| {
                 let log = EventLog::of(state)?;
                 let oldest = log.oldest()?;
@@ -59,10 +66,14 @@ impl Streams {
                     .is_some_and(|(_, oldest)| is_exceeded(oldest.wall_ms, log.end_offset() - oldest.offset)))
             },
             |closed| closed.oldest_event_ms.is_some_and(|ms| is_exceeded(ms, closed.event_bytes)),
-        ))
+        );
+        due.extend(databases_with_excess_events(&self.databases)?);
+        due.sort_unstable();
+        due.dedup();
+        Ok(due)
     }
 
-    /// The proposal that brings a database within the retention at the time `now_ms`, if it needs one. If the time is `None`, only
+    /// The proposal that brings a database within the retention and its tenant's quota at the time `now_ms`, if it needs one. If the time is `None`, only
     /// the size of the events counts. Opens the database, and wakes its tenant. Blocks.
     ///
     /// # Errors
@@ -76,11 +87,18 @@ impl Streams {
         self.databases.wake(database);
         let state = self.databases.state(database)?;
         let log = EventLog::of(&state)?;
+        let logged_bytes = log.oldest()?.map_or(0, |(_, oldest)| log.end_offset() - oldest.offset);
+        let allowance = event_allowance(&self.databases, database, logged_bytes);
+        let exceeds_quota = |record: &EventsRecord| {
+            allowance.is_some_and(|bytes| log.end_offset() - record.offset > bytes - bytes / 8)
+                && (now_ms.is_none() || age_ms(record.wall_ms, now_ms) > QUOTA_GRACE_MS)
+        };
         let last = log.last_early(|record: &EventsRecord| {
             !retention.records()
                 || age_ms(record.wall_ms, now_ms) > retention.ms()
                 // An eighth less, so that a steady load is not trimmed at every look.
                 || log.end_offset() - record.offset > retention.bytes - retention.bytes / 8
+                || exceeds_quota(record)
         })?;
         Ok(last.map(|(log_index, record)| {
             let wall_ms =

@@ -28,17 +28,11 @@ pub struct SystemRecords {
     databases: Arc<Databases>,
     retention: SystemCache<Retention>,
     features: RecordedFeatures,
-    tenants: SystemCache<Arc<TenantRecords>>,
 }
 
 impl SystemRecords {
     pub(super) fn new(databases: Arc<Databases>) -> Self {
-        Self {
-            databases,
-            retention: SystemCache::default(),
-            features: SystemCache::default(),
-            tenants: SystemCache::default(),
-        }
+        Self { databases, retention: SystemCache::default(), features: SystemCache::default() }
     }
 
     /// A record in the current state; `None` if it does not exist.
@@ -74,7 +68,7 @@ impl SystemRecords {
     /// # Errors
     /// As [`Self::record`].
     pub fn tenants(&self) -> Result<Arc<TenantRecords>, StorageError> {
-        self.tenants.get(&self.databases, || self.databases.tenant_records(&self.databases.state(ADMIN)?))
+        self.databases.gate().tenants()
     }
 
     /// Changes whenever a system record may have changed: after each write to the admin database other than the record

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coffer_document::{DocumentError, ErrorCode};
+use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::TenantRecord;
 use tokio::time::timeout_at;
@@ -66,28 +66,6 @@ impl Tenants {
     /// The error that requests for the database with this name get, if its tenant is locked.
     pub fn refusal(&self, name: &str) -> Option<DocumentError> {
         self.databases.key_state(self.of_name(name)?).refusal()
-    }
-
-    /// Refuses the requests for a database whose tenant is suspended, or is being erased, removed or brought back.
-    ///
-    /// # Errors
-    /// `TenantSuspended`.
-    pub fn check_admitted(&self, name: &str) -> Result<(), DocumentError> {
-        let Ok(tenants) = self.system.tenants() else { return Ok(()) };
-        let Some(tenant) = tenants.owner(name) else { return Ok(()) };
-        let why = match tenant.erasure {
-            Some(erasure) if erasure.begun_ms == 0 => {
-                "is going to be erased: until then, its operator can cancel that"
-            }
-            Some(_) => "was erased: its operator must release its names before they can be used again",
-            // Databases that it has never converted stay in service.
-            None if tenant.is_removed && self.of_name(name).is_none() => return Ok(()),
-            None if tenant.is_removed => "is being removed",
-            None if tenant.is_returning => "is being restored: retry when that is complete",
-            None if tenant.is_suspended => "is suspended: ask its operator to resume it",
-            None => return Ok(()),
-        };
-        Err(DocumentError::new(ErrorCode::TenantSuspended, format!("the tenant {} {why}", tenant.name)))
     }
 
     /// The tenant under whose key the database with this name is, or would be created.

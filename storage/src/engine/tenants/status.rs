@@ -61,7 +61,7 @@ impl Tenants {
         status
     }
 
-    /// About how many bytes a tenant's documents and indexes take on this member. Opens no database.
+    /// About how many bytes a tenant's documents, indexes and events take on this member. Opens no database.
     pub fn stored_bytes(&self, tenant: TenantId) -> u64 {
         tenant_bytes(&self.databases, tenant)
     }

@@ -158,6 +158,14 @@ impl Transaction {
         self.parts.values().any(|part| !part.written.is_empty())
     }
 
+    /// Admits the request for its commit to each database that it has used, which bills that request to their tenants.
+    ///
+    /// # Errors
+    /// `Locked` if the gate refuses one of these databases.
+    pub fn admit_commit(&self, manager: &TransactionManager) -> Result<(), StorageError> {
+        self.parts.keys().try_for_each(|id| manager.databases.gate().admit_write(*id))
+    }
+
     /// Whether a database that it has used was dropped.
     pub fn has_lost_database(&self) -> bool {
         self.parts.values().any(|part| part.base.instance.is_closed())

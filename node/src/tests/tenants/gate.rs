@@ -1,1 +1,0 @@
-//! The gate that every use of a tenant's database passes.

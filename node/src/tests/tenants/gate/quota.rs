@@ -1,0 +1,106 @@
+//! The ways in which a tenant could store more than its quota.
+
+use bson::doc;
+use coffer_proto::v1::InsertRequest;
+
+use super::{OVER_QUOTA, Tenancy, code_of};
+use crate::tests::commands::code;
+use crate::tests::tenants::{eventually, insert};
+
+const MIB: u64 = 1 << 20;
+const INVALID_NAMESPACE: i32 = 73;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn out_stops_at_the_quota_and_leaves_nothing() {
+    let mut tenancy = Tenancy::start().await;
+    tenancy.insert_noise("acme_shop", 1).await;
+    tenancy.set_quota("acme", MIB).await;
+    let out = |copies: i32| {
+        let pipeline = [
+            doc! { "$project": { "_id": 0, "noise": 1, "copy": { "$range": [0, copies] } } },
+            doc! { "$unwind": "$copy" },
+            doc! { "$out": "copies" },
+        ];
+        doc! { "aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}, "$db": "acme_shop" }
+    };
+    tenancy.wire.ok(out(4)).await;
+    assert_eq!(tenancy.wire.code(out(1000)).await, OVER_QUOTA);
+    let stats = tenancy.wire.ok(doc! { "dbStats": 1, "$db": "acme_shop" }).await;
+    assert_eq!((stats.get_i32("collections").unwrap(), stats.get_i32("objects").unwrap()), (2, 5));
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_client_writes_to_a_temporary_name() {
+    let mut tenancy = Tenancy::start().await;
+    insert(&tenancy.client, "acme_shop", vec![doc! {}]).await;
+    let name = "tmp.agg_out.mine";
+    let namespace = format!("acme_shop.{name}");
+    let pipeline = |stage| doc! { "aggregate": "c", "pipeline": [stage], "cursor": {} };
+    for command in [
+        doc! { "insert": name, "documents": [{}] },
+        doc! { "create": name },
+        doc! { "createIndexes": name, "indexes": [{ "key": { "a": 1 }, "name": "a" }] },
+        doc! { "update": name, "updates": [{ "q": {}, "u": {}, "upsert": true }] },
+        doc! { "findAndModify": name, "update": {}, "upsert": true },
+        doc! { "cloneCollectionAsCapped": "c", "toCollection": name, "size": 4096 },
+        doc! { "renameCollection": "acme_shop.c", "to": &namespace },
+        doc! { "bulkWrite": 1, "ops": [{ "insert": 0, "document": {} }], "nsInfo": [{ "ns": &namespace }] },
+        doc! { "applyOps": [{ "op": "i", "ns": &namespace, "o": { "_id": 1 } }] },
+        pipeline(doc! { "$out": name }),
+        pipeline(doc! { "$merge": name }),
+    ] {
+        let refused = tenancy.client.database("acme_shop").run_command(&command).await;
+        assert_eq!(refused.err().and_then(|error| error.code()), Some(INVALID_NAMESPACE), "{command}");
+    }
+    let request = InsertRequest { database: "acme_shop".to_owned(), ..crate::tests::insert(name, [doc! {}]) };
+    assert_eq!(code(&tenancy.member().documents().insert(request).await.unwrap_err()), INVALID_NAMESPACE);
+    let stats = tenancy.wire.ok(doc! { "dbStats": 1, "$db": "acme_shop" }).await;
+    assert_eq!(stats.get_i32("collections").unwrap(), 1);
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_the_quota_refuses_creates_no_database() {
+    let mut tenancy = Tenancy::start().await;
+    tenancy.insert_noise("acme_shop", 100).await;
+    tenancy.set_quota("acme", MIB / 8).await;
+    let inserted = tenancy.wire.run(doc! { "insert": "c", "documents": [{}], "$db": "acme_new" }).await;
+    assert_eq!(code_of(&inserted), OVER_QUOTA);
+    // The refusal concerns only the statements for this tenant.
+    let bulk = doc! {
+        "bulkWrite": 1, "ordered": false, "$db": "admin",
+        "ops": [{ "insert": 0, "document": {} }, { "insert": 1, "document": {} }],
+        "nsInfo": [{ "ns": "acme_new.c" }, { "ns": "globex_shop.c" }],
+    };
+    let reply = tenancy.wire.run(bulk).await;
+    assert_eq!((code_of(&reply), reply.get_i32("nInserted").unwrap()), (OVER_QUOTA, 1));
+    assert_eq!(tenancy.member().serving().engine.databases().id("acme_new"), None);
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_count_as_usage_and_are_trimmed_to_the_quota() {
+    let mut tenancy = Tenancy::start().await;
+    for _ in 0..32 {
+        tenancy.insert_noise("acme_shop", 8).await;
+        tenancy
+            .wire
+            .ok(doc! { "delete": "c", "deletes": [{ "q": {}, "limit": 0 }], "$db": "acme_shop" })
+            .await;
+    }
+    tenancy.wire.ok(doc! { "drop": "c", "$db": "acme_shop" }).await;
+    assert!(tenancy.stored_bytes("acme").await > MIB);
+    tenancy.set_quota("acme", MIB / 2).await;
+    let collection = tenancy.client.database("acme_shop").collection("c");
+    assert_eq!(collection.insert_one(doc! {}).await.unwrap_err().code(), Some(OVER_QUOTA));
+
+    tenancy.set.set_clocks(20_000);
+    eventually(async || collection.insert_one(doc! {}).await).await;
+    eventually(async || match tenancy.stored_bytes("acme").await {
+        bytes if bytes <= MIB / 2 => Ok(()),
+        bytes => Err(bytes),
+    })
+    .await;
+    tenancy.set.stop().await;
+}
