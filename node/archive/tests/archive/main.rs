@@ -1,5 +1,6 @@
 //! Backups written to a store in memory, which can fail in the ways of real ones, and read back.
 
+mod custom_data;
 mod damage;
 mod deletion;
 mod expiry;

@@ -5,6 +5,7 @@ use coffer_client::Client;
 use coffer_proto::v1::kms_change_request::Change;
 use coffer_proto::v1::{KmsChangeRequest, SetCmk};
 
+use crate::config::MemberAddress;
 use crate::tests::tenants::{count, eventually, insert, set_rule};
 use crate::tests::{ReplicaSet, limits};
 
@@ -17,6 +18,8 @@ async fn a_new_member_starts_encrypted_and_one_that_has_not_is_refused() {
     assert!(refusal.contains("its encryption is off"), "{refusal}");
     set.kill(2);
 
+    // The configuration can also be older than the choice of the key.
+    set.config.encryption.cmk_arn.clear();
     let address = set.start_member(3).await.address.clone();
     assert!(set.member(3).serving().keyring.encryption_enabled());
     client.admin().add_member(3, &address).await.unwrap();
@@ -47,12 +50,14 @@ async fn a_member_that_has_a_tenants_writes_can_still_encrypt_its_data() {
     set.stop().await;
 }
 
-/// Starts one member without encryption, whose configuration names no key.
+/// Starts one member without encryption.
 async fn start_unencrypted() -> (ReplicaSet, Client) {
     let mut set = ReplicaSet::new(limits(), 1 << 30, false);
     set.config.encryption.enabled = false;
-    set.config.encryption.cmk_arn.clear();
-    set.elect(1).await;
+    // `elect` would wait for reports on keys, which members make only once the replica set has a key.
+    set.config.cluster.members = vec![MemberAddress { id: 1, address: set.give_new_address(1) }];
+    set.start_member(1).await;
+    set.leader().await;
     let client = set.client();
     (set, client)
 }
@@ -60,7 +65,8 @@ async fn start_unencrypted() -> (ReplicaSet, Client) {
 /// Encrypts the member 1, and writes a document of a new tenant. Returns the round of the order to encrypt.
 async fn encrypt_and_add_tenant(set: &mut ReplicaSet, client: &Client) -> u64 {
     let change = Change::SetCmk(SetCmk { cmk_arn: set.cmk().to_string(), regions: Vec::new() });
-    let request = KmsChangeRequest { change: Some(change), ..KmsChangeRequest::default() };
+    let request =
+        KmsChangeRequest { change: Some(change), allow_absent: vec![2], ..KmsChangeRequest::default() };
     client.key_admin().kms_change(request).await.unwrap();
     let round = client.key_admin().set_encryption(true).await.unwrap();
     set.member(1).until_ended().await;
