@@ -43,7 +43,9 @@ const JSON: [&str; 4] =
     [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
 
 /// Public messages that were added after release 0.2.0. They can gain fields without breaking the driver's users.
-const NON_EXHAUSTIVE: [&str; 26] = [
+const NON_EXHAUSTIVE: [&str; 31] = [
+    ".coffer.v1.AttestKeyPlaceRequest",
+    ".coffer.v1.Attestation",
     ".coffer.v1.ChangeTenantRequest",
     ".coffer.v1.CheckRetirementRequest",
     ".coffer.v1.CheckRetirementResponse",
@@ -56,6 +58,9 @@ const NON_EXHAUSTIVE: [&str; 26] = [
     ".coffer.v1.ExportPiece",
     ".coffer.v1.FinishUpgradeRequest",
     ".coffer.v1.FinishUpgradeResponse",
+    ".coffer.v1.KeyPlace",
+    ".coffer.v1.KeyPlaceKind",
+    ".coffer.v1.ListKeyPlacesResponse",
     ".coffer.v1.MatchDatabasesRequest",
     ".coffer.v1.MatchDatabasesResponse",
     ".coffer.v1.MemberCleanup",

@@ -111,7 +111,20 @@ impl TenantView<'_> {
             (Some(until), _) => Some(format!("{keys} stay in locked backups until {}.", until.readable())),
             (None, _) => Some(format!("{keys} are not yet destroyed in the backups.")),
         };
-        members.chain(backups).collect()
+        // The list of members has only this replica set's own.
+        let awaits_predecessor = cleanup.members_ms == 0
+            && !cleanup.members.is_empty()
+            && cleanup.members.iter().all(|member| member.done_ms != 0);
+        let predecessor = awaits_predecessor.then(|| {
+            let noun = self.member_noun().to_lowercase();
+            format!("{keys} are not yet destroyed on the {noun}s from before a restore: their disks must be wiped.")
+        });
+        let needs_attestation =
+            cleanup.former_places.iter().any(|place| place.is_pending) && self.vendor.is_none();
+        let advice = needs_attestation.then(|| {
+            "`coffer tenant places` lists the former members and stores. Attest the wiped ones with `coffer tenant attest`.".to_owned()
+        });
+        members.chain(predecessor).chain(backups).chain(advice).collect()
     }
 
     /// What the key's owner needs to let members in. Before it has named a key, that of both services which a link can set.

@@ -3,14 +3,14 @@
 use coffer_proto::message;
 use coffer_proto::v1::tenant_lifecycle_client::TenantLifecycleClient;
 use coffer_proto::v1::tenants_client::TenantsClient;
-pub use coffer_proto::v1::{
-    ChangeTenantRequest, DescribeTenantsResponse, ErasureReceipt, ExportPiece, MemberCleanup,
-    RestoreTenantRequest, TenantCleanup, TenantDetails, TenantErasure, TenantMemberUsage, TenantRestore,
-    TenantUsage,
-};
 use coffer_proto::v1::{
-    DescribeTenantsRequest, EraseTenantRequest, ListTenantsRequest, MatchDatabasesRequest, NamedTenant,
-    TenantRule,
+    AttestKeyPlaceRequest, DescribeTenantsRequest, EraseTenantRequest, ListTenantsRequest,
+    MatchDatabasesRequest, NamedTenant, TenantRule,
+};
+pub use coffer_proto::v1::{
+    Attestation, ChangeTenantRequest, DescribeTenantsResponse, ErasureReceipt, ExportPiece, KeyPlace,
+    KeyPlaceKind, MemberCleanup, RestoreTenantRequest, TenantCleanup, TenantDetails, TenantErasure,
+    TenantMemberUsage, TenantRestore, TenantUsage,
 };
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use tonic::{Code, Request, Streaming};
@@ -168,6 +168,29 @@ impl Tenants {
     pub async fn receipt(&self, name: &str) -> Result<ErasureReceipt> {
         let send = |channel, request| async move { service(channel).get_erasure_receipt(request).await };
         self.0.ask_leader(Plan::TRIAL, named(name), send).await
+    }
+
+    /// The members and the stores of backups that have held tenants' keys. With a `tenant`, only those that may have held its keys.
+    ///
+    /// # Errors
+    /// There is no leader, or no tenant of this name.
+    pub async fn places(&self, tenant: Option<&str>) -> Result<Vec<KeyPlace>> {
+        let send = |channel, request| async move { service(channel).list_key_places(request).await };
+        Ok(self.0.ask_leader(Plan::TRIAL, named(tenant.unwrap_or_default()), send).await?.places)
+    }
+
+    /// Records that the person `by` attests the destruction of a former place. Receipts show `by` and the `statement`.
+    ///
+    /// # Errors
+    /// There is no such place, or the replica set still uses the place.
+    pub async fn attest(&self, place_id: &str, by: &str, statement: &str) -> Result<KeyPlace> {
+        let send = |channel, request| async move { service(channel).attest_key_place(request).await };
+        let request = message!(AttestKeyPlaceRequest {
+            place_id: place_id.to_owned(),
+            by: by.to_owned(),
+            statement: statement.to_owned()
+        });
+        self.0.ask_leader(Plan::ADMIN, request, send).await
     }
 
     /// Frees the names of a removed or erased tenant, and takes away all rights on them. It can no longer be restored then.

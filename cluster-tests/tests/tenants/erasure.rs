@@ -74,6 +74,8 @@ async fn no_restore_brings_back_an_erased_tenant_or_frees_its_names() -> anyhow:
     ] {
         assert_ne!(cluster.coffer(attempt).await?.status, 0, "{attempt:?}");
     }
+    // The restored replica set learns from the shipped log what was verified.
+    moment(&cluster).await?;
     cluster.restore(&["--from", &store, "--backup", &first]).await?;
     assert_eq!(count(&cluster, "other").await?, Ok(1));
     assert!(insert(&cluster, "shop", vec![doc! {}]).await.is_err(), "a late write");

@@ -86,6 +86,19 @@ impl ChainPlace {
         Ok(head)
     }
 
+    /// Whether the store has a key of a database or of a tenant for this chain. This needs no head and no key service.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn has_key_objects(&self) -> Result<bool> {
+        for folder in ["keys/", "tenants/", "converted/"] {
+            if self.store.has_objects(&self.name(folder))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// The numbers in a folder that are followed by `suffix`, ascending.
     pub(crate) fn numbers(&self, folder: &str, suffix: &str) -> Result<Vec<u64>> {
         let listed = self.store.list(&self.name(folder))?;

@@ -50,6 +50,11 @@ impl NewerWraps {
 }
 
 impl WrapName {
+    /// The revision of the tenant's record from which the wrap was copied.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
     /// Whether the object has the same wrap as `tenant`.
     pub fn has_wrap_of(&self, tenant: &TenantRecord) -> bool {
         self.tenant == tenant.id && self.fingerprint == fingerprint(tenant)

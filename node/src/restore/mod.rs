@@ -2,6 +2,7 @@
 
 mod inspect;
 mod keys;
+mod later;
 mod source;
 mod survivor;
 mod tenants;

@@ -31,7 +31,8 @@ pub(super) struct Erasures {
 pub(super) struct Changes {
     /// Text that differs where the changes do; empty without any.
     pub(super) stamp: String,
-    erased: BTreeSet<DatabaseId>,
+    /// The databases of erased tenants.
+    pub(super) erased: BTreeSet<DatabaseId>,
     /// Converted databases whose tenant has no place among the restored ones.
     homeless: BTreeSet<DatabaseId>,
 }
@@ -147,14 +148,14 @@ pub(super) fn bring_up_to_date(
         if wraps.lacking.contains(&tenant.id) && !tenant.is_removed {
             warn(format!("the store has no key of the tenant {}, which stays locked", tenant.name));
         }
-        restoration.put_tenant(without_unfinished_work(tenant.clone()))?;
+        restoration.put_tenant(without_unfinished_return(tenant.clone()))?;
     }
     Ok(changes)
 }
 
 /// The record that keeps the names of an erased tenant refused, and has the leader drop its users again. `None` if the restored state
 /// is from after that.
-fn tombstone(restored: &TenantRecords, erased: &TenantRecord) -> Option<TenantRecord> {
+pub(super) fn tombstone(restored: &TenantRecords, erased: &TenantRecord) -> Option<TenantRecord> {
     let mut tombstone =
         TenantRecord { released_ms: 0, released_databases: Vec::new(), cleanup: None, ..erased.clone() };
     tombstone.erasure.iter_mut().for_each(|erasure| erasure.users_ms = 0);
@@ -195,18 +196,8 @@ fn with_database(restored: &TenantRecords, mut tenant: TenantRecord, name: Strin
     Some(TenantRecord { is_converting: true, converted_ms: 0, ..tenant })
 }
 
-/// The work of the backed-up replica set refers to its own members and backups.
-fn without_unfinished_work(mut tenant: TenantRecord) -> TenantRecord {
-    tenant.conversion_secret = None;
-    tenant.cleanup.take_if(|cleanup| !cleanup.progress.as_ref().is_some_and(store::is_complete));
-    // The order may have been cancelled after this moment, and an erasure can't be undone.
-    if tenant.erasure.take_if(|erasure| erasure.begun_ms == 0).is_some() {
-        warn(format!(
-            "the tenant {} was waiting for its erasure, and is suspended instead: order the erasure again, or resume it",
-            tenant.name
-        ));
-        tenant.is_suspended = true;
-    }
+/// Ends the restore of a removed tenant, which had not brought the tenant's databases back at the restored moment.
+fn without_unfinished_return(mut tenant: TenantRecord) -> TenantRecord {
     if std::mem::take(&mut tenant.is_returning) {
         warn(format!(
             "the tenant {} was being restored after its removal, and is suspended without its data",
@@ -219,20 +210,7 @@ fn without_unfinished_work(mut tenant: TenantRecord) -> TenantRecord {
 
 #[cfg(test)]
 mod tests {
-    use coffer_proto::message;
-    use coffer_proto::v1::TenantErasure;
-
     use super::*;
-
-    #[test]
-    fn an_erasure_that_could_still_be_cancelled_becomes_a_suspension() {
-        let restored = |begun_ms| {
-            let erasure = Some(message!(TenantErasure { begun_ms: begun_ms }));
-            let tenant = without_unfinished_work(TenantRecord { erasure, ..TenantRecord::default() });
-            (tenant.erasure.is_some(), tenant.is_suspended)
-        };
-        assert_eq!([restored(0), restored(1)], [(false, true), (true, false)]);
-    }
 
     #[test]
     fn a_moment_before_an_erased_tenant_existed_refuses_its_names_although_they_were_released() {

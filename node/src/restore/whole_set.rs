@@ -15,6 +15,7 @@ use coffer_storage::Restoration;
 use coffer_storage::raft::{Membership, Node};
 
 use super::RestoreError;
+use super::later::{self, Records};
 use super::source::{self, Source};
 use super::tenants::{self, Erasures};
 use crate::args::RestoreArgs;
@@ -40,7 +41,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
         )));
     }
     let plan = catalog.plan(args.target.target())?;
-    let chain = plan.chain.open(&source::cmks(&args.source, &config.encryption)?)?;
+    let cmks = source::cmks(&args.source, &config.encryption)?;
+    let chain = plan.chain.open(&cmks)?;
     let data_dir = DataDir::open(&config.storage.data_dir)?;
     let origin = Origin::new(data_dir.path());
     origin.begin_restore()?;
@@ -52,7 +54,20 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let chain = chain.with_tenant_keys(tenants::secret_opener(&chain, &config.encryption, member));
     let erasures = Erasures::read(&chain)?;
     let mut state = replay(&plan, &chain, &restoration, |_, id, _| !erasures.covers(id), |_| Ok(()))?;
-    let tenants = tenants::bring_up_to_date(&chain, &erasures, &mut restoration, &mut state)?;
+    let users_without_data =
+        restoration.attach_custom_data(|wanted| Ok::<_, RestoreError>(chain.read_custom_data(wanted)?))?;
+    if users_without_data > 0 {
+        source::warn(format!(
+            "the customData of {users_without_data} users is not restored: it was erased with their tenant, or is damaged in the store"
+        ));
+    }
+    let mut tenants = tenants::bring_up_to_date(&chain, &erasures, &mut restoration, &mut state)?;
+    let records = Records::of(&restoration, source.as_str(), &state)?;
+    let latest =
+        records.latest(&catalog, &cmks, state.index, &restoration.engine().databases().temporary_dir());
+    let lacking_before = state.lacking.clone();
+    let later_records = later::carry_over(&mut restoration, &mut state, &records, latest.as_ref())?;
+    tenants.erased.extend(state.lacking.difference(&lacking_before));
     let names: Vec<_> = state
         .lacking
         .iter()
@@ -80,6 +95,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
         format!("{restored} of term {}, for members {voters:?}, without databases {lacking:?}", state.term);
     // Members whose stamps differ don't form a replica set, as their records would differ.
     stamp.push_str(&tenants.stamp);
+    stamp.push_str(&format!(", with the later records {later_records:016x}"));
     let membership =
         Membership::new(vec![voters], nodes).map_err(|error| BootError::Internal(error.to_string()))?;
     restoration.finish(membership, &state.lacking, &restored)?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coffer_backup::ledger::{self, Ledger};
 use coffer_backup::{Backups, tenant_restore};
 use coffer_keyring::TenantId;
 use coffer_keys::tenants::{Survey, no_tenant, policy, store};
@@ -12,6 +13,9 @@ use coffer_proto::v1::{
 };
 use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_tls::signature::SigningKey;
+
+use crate::cleanup::machine::reviewed;
+use crate::places::unverified_former_places;
 
 /// Answers `DescribeTenants`.
 ///
@@ -36,6 +40,7 @@ pub async fn describe(
     };
     let survey = Survey::of(&backups.keys, serving, &wanted, true).await;
     let mut restores = tenant_restore::latest(backups, serving)?;
+    let ledger = ledger::read(backups, serving)?;
     let mut tenants = Vec::with_capacity(wanted.len());
     for stored in wanted {
         let tenant = &stored.0;
@@ -46,13 +51,13 @@ pub async fn describe(
             quota_bytes: tenant.quota_bytes,
             usage: Some(message!(TenantUsage { stored_bytes, members: survey.usage(tenant) })),
             link_replaces_key: tenant.link_replaces_key,
-            cleanup: cleanup(tenant),
+            cleanup: cleanup(tenant, &ledger, !request.name.is_empty(), serving.now_ms()),
             restore: restores.remove(&tenant.id),
             erasure: tenant.erasure,
             removed_ms: tenant.removed_ms,
             released_ms: tenant.released_ms,
         }));
-        // Thousands take a while.
+        // Describing thousands of tenants must not hold up the runtime's other tasks.
         tokio::task::consume_budget().await;
     }
     let (policy, _) = policy::read(serving)?;
@@ -64,7 +69,7 @@ pub async fn describe(
 /// The details of one tenant.
 ///
 /// # Errors
-/// As [`describe`].
+/// This member doesn't lead, or there is no tenant of this name.
 pub async fn details(
     backups: &Arc<Backups>,
     serving: &Serving,
@@ -75,13 +80,20 @@ pub async fn details(
     Ok(describe(backups, serving, request, deadline).await?.tenants.pop().ok_or_else(no_tenant)?)
 }
 
-/// An earlier cleanup that is complete must not pass for that of a later erasure or conversion.
-fn cleanup(tenant: &TenantRecord) -> Option<TenantCleanup> {
+/// The progress of a tenant's cleanup. Returns `None` where a complete earlier cleanup would pass for that of a later erasure or conversion.
+fn cleanup(tenant: &TenantRecord, ledger: &Ledger, with_places: bool, now_ms: i64) -> Option<TenantCleanup> {
+    tenant.cleanup.as_ref()?;
+    let tenant = &reviewed(tenant, ledger, now_ms);
     let is_being_erased =
         tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0) && !store::is_erased(tenant);
     let awaits_conversion =
         tenant.conversion_secret.as_ref().is_some_and(|secret| secret.last_chain.is_none())
             || (tenant.converted_ms != 0 && !tenant.had_conversion_secret && !store::is_erased(tenant));
     let progress = store::progress(tenant).filter(|_| !is_being_erased);
-    progress.filter(|progress| !(awaits_conversion && store::is_complete(progress))).cloned()
+    let mut progress =
+        progress.filter(|progress| !(awaits_conversion && store::is_complete(progress)))?.clone();
+    if with_places {
+        progress.former_places = unverified_former_places(tenant, ledger);
+    }
+    Some(progress)
 }

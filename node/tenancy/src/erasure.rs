@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use coffer_access::manage::forget_tenant;
 use coffer_backup::Backups;
-use coffer_keys::Keys;
+use coffer_backup::former_keys::try_shipping_log;
 use coffer_keys::tenants::{drop_databases, mark_removed, policy, require_encryption, store};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{EraseTenantRequest, TenantErasure};
@@ -25,7 +25,7 @@ const MAX_WAIT_SECONDS: u64 = 366 * DAY_SECONDS;
 /// # Errors
 /// This member doesn't lead, there is no such tenant, or the waiting time is too long.
 pub async fn erase(
-    keys: &Keys,
+    backups: &Backups,
     serving: &Serving,
     request: &EraseTenantRequest,
     deadline: &Deadline,
@@ -38,22 +38,24 @@ pub async fn erase(
     // Members destroy a record by destroying the keys of the files that have it.
     require_encryption(serving)?;
     // The waiting time must not count from this member's own clock, which may be behind.
-    if keys.member.time().belief().time_ms.is_none() {
+    if backups.member.time().belief().time_ms.is_none() {
         let why = "no majority of the members has agreed on the time yet: check their clocks, finish an upgrade, and retry";
         return Err(Refusal::not_now(why).into());
     }
     policy::ensure_receipt_key(serving).await?;
     let order = |tenant: &mut TenantRecord| {
         set_due(tenant, request.wait_seconds, serving.now_ms());
+        tenant.is_erasure_inherited = false;
         Ok(())
     };
     if let (tenant, true) = store::edit(serving, &tenant, order).await? {
         let seconds = tenant.erasure.map_or(0, |erasure| (erasure.due_ms - erasure.ordered_ms) / 1000);
         store::audit(
-            keys,
+            &backups.keys,
             &tenant.name,
             format!("its erasure was ordered, with a waiting time of {seconds} s"),
         );
+        try_shipping_log(backups, serving).await;
     }
     Ok(())
 }
@@ -71,7 +73,7 @@ fn set_due(tenant: &mut TenantRecord, wait_seconds: Option<u64>, now_ms: i64) {
 /// # Errors
 /// This member doesn't lead, there is no such tenant, or its erasure has begun.
 pub async fn cancel_erasure(
-    keys: &Keys,
+    backups: &Backups,
     serving: &Serving,
     name: &str,
     deadline: &Deadline,
@@ -84,15 +86,17 @@ pub async fn cancel_erasure(
         _ => Ok(()),
     };
     if store::edit(serving, &tenant, cancel).await?.1 {
-        store::audit(keys, name, "its erasure was cancelled");
+        store::audit(&backups.keys, name, "its erasure was cancelled");
+        try_shipping_log(backups, serving).await;
     }
     Ok(())
 }
 
+/// Does the steps of all erasures that are due. Never returns.
 pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
     loop {
         let records = next_round(serving).await;
-        // Early, so that a tenant can note the public key long before it needs it.
+        // The key is made early, so that a tenant can save the public key long before an erasure.
         drop(policy::ensure_receipt_key(serving).await);
         for (tenant, _) in records.all().filter(|(tenant, _)| tenant.erasure.is_some()) {
             note_failure(tenant, Box::pin(advance(backups, serving, tenant)).await);
@@ -100,12 +104,11 @@ pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
     }
 }
 
-/// Does the next step, if one is due.
+/// Does the next step of the erasure of `tenant`, if one is due.
 async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
     let erasure = tenant.erasure.unwrap_or_default();
     if erasure.begun_ms == 0 {
-        if is_due(serving, &erasure) && store::edit(serving, tenant, |tenant| begin(serving, tenant)).await?.1
-        {
+        if is_due(serving, tenant) && store::edit(serving, tenant, |tenant| begin(serving, tenant)).await?.1 {
             store::audit(&backups.keys, &tenant.name, "its erasure has begun");
         }
     } else if !store::is_erased(tenant) || tenant.cleanup.is_none() {
@@ -133,24 +136,27 @@ async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) ->
 }
 
 /// Whether the waiting time is over by a time that the replica set trusts.
-fn is_due(serving: &Serving, erasure: &TenantErasure) -> bool {
-    serving.trusted_now_ms().is_some_and(|now_ms| erasure.due_ms <= now_ms)
+///
+/// A restored replica set holds its predecessor's erasures until the restore is accepted, because a cancellation may have missed the backups.
+fn is_due(serving: &Serving, tenant: &TenantRecord) -> bool {
+    let is_accepted = || serving.engine.system().unaccepted_restore().is_ok_and(|restore| restore.is_none());
+    serving.trusted_now_ms().zip(tenant.erasure).is_some_and(|(now_ms, erasure)| erasure.due_ms <= now_ms)
+        && (!tenant.is_erasure_inherited || is_accepted())
 }
 
-/// From here on the erasure can't be cancelled.
+/// Marks the erasure as begun if it is due. From then on, the erasure can't be cancelled.
 fn begin(serving: &Serving, tenant: &mut TenantRecord) -> Result<(), ServiceError> {
     let databases =
         store::databases(serving, tenant).len() + serving.engine.tenants().unconverted(tenant).len();
-    if let Some(erasure) =
-        tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && is_due(serving, erasure))
-    {
+    let is_due = is_due(serving, tenant);
+    if let Some(erasure) = tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && is_due) {
         erasure.begun_ms = serving.now_ms();
         erasure.databases = databases as u32;
     }
     Ok(())
 }
 
-/// The names of its customer keys stay, for the receipt.
+/// Takes all keys out of a tenant's record, and orders the cleanup. The names of the customer keys stay, for the receipt.
 fn strip_keys(tenant: &mut TenantRecord, now_ms: i64) {
     let was_managed = tenant.key == MANAGED_KEY;
     tenant.wrapped_key.clear();

@@ -1,28 +1,48 @@
 //! The signed statement of what an erasure has destroyed. `docs/tenant-lifecycle.md` describes its format.
 
 use coffer_archive::time_text;
+use coffer_backup::Backups;
+use coffer_backup::ledger::{self, Ledger, is_in_use};
 use coffer_keyring::TenantId;
-use coffer_keys::Keys;
 use coffer_keys::tenants::{policy, store};
-use coffer_proto::internal::v1::TenantRecord;
-use coffer_proto::v1::{ErasureReceipt, TenantCleanup, TenantErasure};
+use coffer_proto::internal::v1::{CleanupRecord, PlaceRecord, SettledPlace, TenantRecord};
+use coffer_proto::v1::{ErasureReceipt, KeyPlaceKind, TenantErasure};
 use coffer_proto::{MANAGED_KEY, message};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::TenantRecords;
 use coffer_tls::signature::SigningKey;
 use serde_json::{Value, json};
 
-const NOT_COVERED: [&str; 4] = [
+use crate::cleanup::machine::{pending_places, reviewed};
+
+/// What no erasure reaches.
+const NOT_COVERED: [&str; 5] = [
     "Copies of disks or of backups that were made outside this replica set, and other replica sets that were restored from its backups.",
     "Exports, and whatever applications have read.",
     "Databases that were dropped before they became the tenant's.",
     "The tenant's name and the names of its databases, users and customer keys, which stay in records, audit logs and backups.",
+    "The customData of users that the erasure did not drop, of dropped users beyond the first 4,000, and in backups from before the \
+     upgrade to release 0.4.0. That data stays in backups until they expire.",
 ];
 
-/// The parts of an erasure, each as done or pending.
+/// For a tenant whose data may be older than the ledger.
+const BEFORE_THE_LEDGER: &str = "Members, stores of backups and earlier replica sets that a release before 0.4.0 has given up without a \
+     trace, such as a forgotten store. Whether there were any can't be known.";
+
+/// For a tenant that a predecessor has had.
+const AFTER_THE_BACKUPS: &str = "Members and stores that a replica set got after the end of the backups from which this one was restored.";
+
+/// `coffer tenant verify-receipt` of release 0.3.0 doesn't print `attested`, but prints this line.
+const ATTESTED: &str = "Coffer has not verified the places that this receipt lists as attested. An operator has attested their destruction.";
+
+/// The reason for a part that only waits for its turn.
+const NOT_YET: &str = "This step is not done yet.";
+
+/// The parts of an erasure, by what is known of each.
 #[derive(Default)]
-struct Ledger {
+struct Parts {
     destroyed: Vec<Value>,
+    attested: Vec<Value>,
     pending: Vec<Value>,
 }
 
@@ -31,7 +51,7 @@ struct Ledger {
 /// # Errors
 /// This member doesn't lead, or no erasure of this tenant was ordered.
 pub async fn receipt(
-    keys: &Keys,
+    backups: &Backups,
     serving: &Serving,
     name: &str,
     deadline: &Deadline,
@@ -42,10 +62,8 @@ pub async fn receipt(
         .ok_or_else(|| Refusal::not_now("no erasure of this tenant was ordered, so there is no receipt"))?;
     policy::ensure_receipt_key(serving).await?;
     let key = SigningKey::new(&policy::read(serving)?.0.receipt_seed).ok_or(ServiceError::Internal)?;
-    let statement = format!(
-        "{:#}",
-        statement(keys.member.identity().cluster_id.as_str(), &tenant, erasure, serving.now_ms())
-    );
+    let ledger = ledger::read(backups, serving)?;
+    let statement = format!("{:#}", statement(&tenant, erasure, &ledger, serving.now_ms()));
     Ok(message!(ErasureReceipt {
         signature: key.sign(statement.as_bytes()).into(),
         public_key: key.public_key(),
@@ -53,113 +71,180 @@ pub async fn receipt(
     }))
 }
 
-fn statement(replica_set: &str, tenant: &TenantRecord, erasure: TenantErasure, now_ms: i64) -> Value {
-    let mut ledger = Ledger::default();
+fn statement(tenant: &TenantRecord, erasure: TenantErasure, ledger: &Ledger, now_ms: i64) -> Value {
+    let mut parts = Parts::default();
     let is_erased = store::is_erased(tenant);
-    let waiting = (erasure.begun_ms == 0)
-        .then(|| format!("The erasure can be cancelled until {}.", time_text(erasure.due_ms)));
-    ledger.add("The tenant's databases", if is_erased { tenant.removed_ms } else { 0 }, waiting.as_deref());
-    ledger.add("Its users and roles, and the rights of others on it", erasure.users_ms, None);
-    // An earlier cleanup was about other keys.
-    ledger.add_keys(&store::progress(tenant).filter(|_| is_erased).cloned().unwrap_or_default());
+    let why_not_dropped = match erasure.begun_ms {
+        0 => format!("The erasure can be cancelled until {}.", time_text(erasure.due_ms)),
+        _ => NOT_YET.to_owned(),
+    };
+    parts.add_step("The tenant's databases", if is_erased { tenant.removed_ms } else { 0 }, &why_not_dropped);
+    parts.add_step("Its users and roles, and the rights of others on it", erasure.users_ms, NOT_YET);
+    let mut erased = tenant.clone();
+    if !is_erased || erased.cleanup.is_none() {
+        // An earlier cleanup was about other keys, so every place is as pending as at the start of a new cleanup.
+        store::begin_cleanup(&mut erased, false, now_ms);
+    }
+    parts.add_places(&reviewed(&erased, ledger, now_ms), ledger);
+
+    let mut not_covered = NOT_COVERED.to_vec();
+    not_covered.extend(
+        (tenant.created_index == 0 || !tenant.converted_databases.is_empty()).then_some(BEFORE_THE_LEDGER),
+    );
+    not_covered.extend(
+        ledger.holders_of(tenant).any(|place| ledger.is_of_predecessor(place)).then_some(AFTER_THE_BACKUPS),
+    );
+    not_covered.extend((!parts.attested.is_empty()).then_some(ATTESTED));
     let keys = tenant.former_keys.iter().map(|former| &former.key).chain([&tenant.key]);
     let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
     json!({
         "kind": "coffer-erasure-receipt",
         "format": 1,
         "issued": time_text(now_ms),
-        "replica_set": replica_set,
+        "replica_set": ledger.replica_set(),
         "tenant": TenantRecords::original_name(&tenant.name),
         "tenant_id": TenantId(tenant.id).to_string(),
         "database_patterns": patterns,
         "customer_keys": Vec::from_iter(keys.filter(|key| !key.is_empty() && *key != MANAGED_KEY)),
         "ordered": time_text(erasure.ordered_ms),
-        "complete": ledger.pending.is_empty(),
-        "destroyed": ledger.destroyed,
-        "pending": ledger.pending,
-        "not_covered": NOT_COVERED,
+        "complete": parts.pending.is_empty(),
+        "destroyed": parts.destroyed,
+        "attested": parts.attested,
+        "pending": parts.pending,
+        "not_covered": not_covered,
     })
 }
 
-impl Ledger {
-    /// `done_ms` is 0 for a part that is pending.
-    fn add(&mut self, what: &str, done_ms: i64, why_pending: Option<&str>) {
+impl Parts {
+    /// Adds a step of the erasure that is no place. `done_ms` is 0 while the step is pending.
+    fn add_step(&mut self, what: &str, done_ms: i64, why_pending: &str) {
         match done_ms {
-            0 => self
-                .pending
-                .push(json!({ "what": what, "why": why_pending.unwrap_or("This step is not done yet.") })),
+            0 => self.pending.push(json!({ "what": what, "why": why_pending })),
             _ => self.destroyed.push(json!({ "what": what, "at": time_text(done_ms) })),
         }
     }
 
-    fn add_keys(&mut self, cleanup: &TenantCleanup) {
-        if cleanup.members.is_empty() {
-            self.add("Its keys in the files and logs of the members", 0, None);
+    /// Adds the places of the reviewed cleanup of `tenant`.
+    fn add_places(&mut self, tenant: &TenantRecord, ledger: &Ledger) {
+        let cleanup = tenant.cleanup.clone().unwrap_or_default();
+        for SettledPlace { place_id, at_ms, is_attested } in &cleanup.settled {
+            // A full ledger has dropped its oldest attested places.
+            let place = ledger.place(place_id);
+            let what =
+                place.map_or_else(|| "Its keys in a former place".to_owned(), |place| what(place, ledger));
+            let mut part = json!({ "what": what, "place": place_id, "at": time_text(*at_ms) });
+            if *is_attested {
+                let attestation = place.and_then(|place| place.attestation.clone()).unwrap_or_default();
+                part["by"] = attestation.by.into();
+                part["statement"] = attestation.statement.into();
+                self.attested.push(part);
+            } else {
+                self.destroyed.push(part);
+            }
         }
-        for member in &cleanup.members {
-            let why = match member.was_removed {
-                true => {
-                    "The member left the replica set before it was done. Its operator must wipe its disk."
-                }
-                false => "The member is down, or has not finished.",
-            };
-            self.add(
-                &format!("Its keys in the files and the log of member {}", member.member_id),
-                member.done_ms,
-                Some(why),
-            );
+        for place in pending_places(tenant, ledger) {
+            let why = why_pending(place, &cleanup);
+            self.pending.push(json!({ "what": what(place, ledger), "place": place.id, "why": why }));
         }
-        let why = match (cleanup.locked_until_ms, cleanup.backups_problem.as_str()) {
-            (0, "") => None,
-            // The problem can name the operator's machines.
-            (0, _) => Some("The backups could not all be changed yet.".to_owned()),
-            (until_ms, _) => Some(format!("Some backups are locked until {}.", time_text(until_ms))),
-        };
-        self.add("Its keys in all backups of this replica set", cleanup.backups_ms, why.as_deref());
     }
+}
+
+/// Names a place for the tenant, who must not learn the operator's addresses or buckets.
+fn what(place: &PlaceRecord, ledger: &Ledger) -> String {
+    let member = format!("Its keys in the files and the log of member {}", place.member_id);
+    let predecessor =
+        ledger.is_of_predecessor(place).then(|| format!("the earlier replica set {}", place.replica_set));
+    match (place.kind(), predecessor) {
+        (KeyPlaceKind::Member, None) => member,
+        (KeyPlaceKind::Member, Some(predecessor)) => format!("{member} of {predecessor}"),
+        (KeyPlaceKind::Store, None) if is_in_use(place) => {
+            "Its keys in the backups of this replica set".to_owned()
+        }
+        (KeyPlaceKind::Store, None) => {
+            "Its keys in the backups in a former store of this replica set".to_owned()
+        }
+        (KeyPlaceKind::Store, Some(predecessor)) => format!("Its keys in the backups of {predecessor}"),
+        _ => format!(
+            "Its keys on the unknown members and in the unknown stores of the replica set {}",
+            place.replica_set
+        ),
+    }
+}
+
+fn why_pending(place: &PlaceRecord, cleanup: &CleanupRecord) -> String {
+    let obstacle = cleanup.obstacles.iter().find(|obstacle| obstacle.place_id == place.id);
+    let why = match (place.kind(), obstacle) {
+        (KeyPlaceKind::Store, Some(obstacle)) if obstacle.locked_until_ms != 0 => {
+            return format!("Some backups are locked until {}.", time_text(obstacle.locked_until_ms));
+        }
+        // The obstacle's own text can name the operator's machines.
+        (KeyPlaceKind::Store, Some(_)) => "The backups could not all be changed yet.",
+        (KeyPlaceKind::Store, None) => NOT_YET,
+        (KeyPlaceKind::Member, _) if !is_in_use(place) => {
+            "The member left the replica set before it was done. Its operator must wipe its disk, and attest that."
+        }
+        (KeyPlaceKind::Member, _) if cleanup.log_index == 0 => NOT_YET,
+        (KeyPlaceKind::Member, _) => "The member is down, or has not finished.",
+        _ => "No record of these places could be read. Their operator must wipe them, and attest that.",
+    };
+    why.to_owned()
 }
 
 #[cfg(test)]
 mod tests {
-    use coffer_proto::internal::v1::CleanupRecord;
-    use coffer_proto::v1::MemberCleanup;
+    use coffer_backup::former_keys::Obstacle;
 
     use super::*;
+    use crate::cleanup::tests::{erased, report_members, report_store, with_removed_member};
 
-    fn erased(member: MemberCleanup, backups_ms: i64) -> TenantRecord {
-        let progress = Some(message!(TenantCleanup {
-            members: vec![member],
-            members_ms: 1,
-            backups_ms,
-            locked_until_ms: 86_400_000
-        }));
-        TenantRecord {
-            removed_ms: 1,
-            erasure: Some(message!(TenantErasure { begun_ms: 1, users_ms: 1 })),
-            cleanup: Some(CleanupRecord { progress, ..CleanupRecord::default() }),
-            ..TenantRecord::default()
-        }
-    }
-
-    fn pending(tenant: &TenantRecord) -> String {
-        let statement = statement("set", tenant, tenant.erasure.unwrap(), 2);
+    fn checked_statement(tenant: &TenantRecord, ledger: &Ledger) -> Value {
+        let statement = statement(tenant, tenant.erasure.unwrap(), ledger, 2);
         assert_eq!(statement["complete"], statement["pending"] == json!([]));
-        statement["pending"].to_string()
+        statement
     }
 
     #[test]
-    fn a_removed_member_and_a_locked_backup_are_pending() {
-        let done = message!(MemberCleanup { done_ms: 1 });
-        assert_eq!(pending(&erased(done, 1)), "[]");
-        assert!(pending(&erased(done, 0)).contains("locked until 1970-01-02"));
-        assert!(pending(&erased(message!(MemberCleanup { was_removed: true }), 1)).contains("wipe its disk"));
+    fn a_removed_member_and_a_locked_backup_are_pending_and_the_operators_names_stay_hidden() {
+        let ledger = with_removed_member(false);
+        let mut tenant = erased(&ledger);
+        report_members(&mut tenant, &ledger, &[(1, u64::MAX)]);
+        report_store(
+            &mut tenant,
+            &ledger,
+            Some(Obstacle { problem: "db7".to_owned(), locked_until_ms: 86_400_000 }),
+        );
+        let statement = checked_statement(&tenant, &ledger);
+        assert!(statement["pending"][0]["why"].to_string().contains("wipe its disk"), "{statement}");
+        assert!(
+            statement["pending"][1]["why"].to_string().contains("locked until 1970-01-02"),
+            "{statement}"
+        );
+        assert!(!statement.to_string().contains("db7") && !statement.to_string().contains("/backups"));
+    }
+
+    #[test]
+    fn a_receipt_tells_attested_places_from_verified_ones() {
+        let ledger = with_removed_member(true);
+        let mut tenant = erased(&ledger);
+        report_members(&mut tenant, &ledger, &[(1, u64::MAX)]);
+        report_store(&mut tenant, &ledger, None);
+        let statement = checked_statement(&tenant, &ledger);
+        assert_eq!(statement["complete"], true);
+        assert_eq!(
+            [&statement["attested"][0]["place"], &statement["attested"][0]["by"]],
+            ["a/member/2", "Operations"]
+        );
+        assert!(!statement["destroyed"].to_string().contains("member/2"), "{statement}");
+        assert!(statement["not_covered"].as_array().unwrap().contains(&json!(ATTESTED)));
     }
 
     #[test]
     fn the_cleanup_after_an_earlier_change_of_the_key_is_no_part_of_the_erasure() {
-        let with_keys =
-            TenantRecord { login_seed: vec![1].into(), ..erased(message!(MemberCleanup { done_ms: 1 }), 1) };
-        let pending = pending(&with_keys);
-        assert!(["databases", "members", "backups"].iter().all(|part| pending.contains(part)), "{pending}");
+        let ledger = with_removed_member(true);
+        let mut tenant = TenantRecord { login_seed: vec![1].into(), ..erased(&ledger) };
+        report_members(&mut tenant, &ledger, &[(1, u64::MAX)]);
+        report_store(&mut tenant, &ledger, None);
+        let pending = checked_statement(&tenant, &ledger)["pending"].to_string();
+        assert!(["databases", "member 1", "backups"].iter().all(|part| pending.contains(part)), "{pending}");
     }
 }

@@ -75,6 +75,11 @@ impl PeerMemory {
         self.0.lock().stamps.get(&member).cloned()
     }
 
+    /// The ids of the present and former members that have reported a start, in ascending order.
+    pub fn started_members(&self) -> Vec<u64> {
+        self.0.lock().stamps.iter().filter(|(_, stamp)| stamp.incarnation > 0).map(|(id, _)| *id).collect()
+    }
+
     /// The highest id among the members that have reported a position; 0 if none has.
     pub fn highest_member(&self) -> u64 {
         self.0.lock().stamps.keys().next_back().copied().unwrap_or(0)

@@ -21,9 +21,9 @@ use crate::backups::Backups;
 use crate::error::{BackupError, Result, blocking, refuse};
 use crate::leader::schedule::{self, Moment};
 use crate::leader::wanted_cmk;
-use crate::peers;
 use crate::policy::{HOUR_MS, Policy, check_keep, millis};
 use crate::record::{self, edit, next_id, open_chains, plain_chains, policy, require_store};
+use crate::{ledger, peers};
 
 /// Most stores with backups at a time.
 const MAX_STORES: usize = 4;
@@ -81,6 +81,11 @@ pub async fn set(
             shipped.err().map(|error| format!("the previous store may lack the last writes: {error}")),
         );
     }
+    for location in before.stores.iter().rev().skip(1).filter_map(|former| former.location.as_ref()) {
+        if forgotten.as_ref().is_some_and(|url| url.to_string() == location.url) {
+            ledger::note_leaving_store(backups, &serving, location).await?;
+        }
+    }
     let change = |record: &mut BackupRecord| {
         if record.stores.is_empty() {
             // Soon, so that a store that can't restore is noticed on the first day.
@@ -99,6 +104,10 @@ pub async fn set(
         Ok(())
     };
     let (record, ()) = edit(&serving, change).await?;
+    if forgotten.is_some() {
+        // This dates the store's departure before any later tenant. After a failure, the leader's next round does it.
+        drop(ledger::update(backups, &serving).await);
+    }
     if plain_chains(&record).count() < plain_chains(&before).count() && forgotten.is_some() {
         warnings.push(
             "the forgotten store had backups without encryption: if it still exists, delete them there (CK0088)"

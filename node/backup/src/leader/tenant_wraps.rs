@@ -123,7 +123,7 @@ fn copy_some(
 }
 
 /// The wraps of a tenant that no restore needs: those before its present one, and after its erasure all.
-pub(crate) fn obsolete<'a>(listing: &'a Listing, tenant: &TenantRecord) -> &'a [WrapName] {
+fn obsolete<'a>(listing: &'a Listing, tenant: &TenantRecord) -> &'a [WrapName] {
     let names = listing.get(&tenant.id).map_or(&[][..], Vec::as_slice);
     match names.iter().position(|name| name.has_wrap_of(tenant)) {
         _ if is_erased(tenant) => names,

@@ -36,7 +36,7 @@ impl TenantsService {
         if tenant.is_suspended || tenant.erasure.is_some() {
             access.authorize(who, EXPORT, Right::Find, Resource::SET).await?;
         }
-        self.exports.begin(name, &deadline).await
+        self.exports.begin(tenant, &deadline).await
     }
 }
 
@@ -116,7 +116,7 @@ impl TenantLifecycle for TenantsService {
     ) -> Result<Response<v1::TenantDetails>, Status> {
         let erase: Change<v1::EraseTenantRequest, _> = |backups, serving, request, by| {
             Box::pin(async move {
-                coffer_tenancy::erase(&backups.keys, serving, &request, by).await?;
+                coffer_tenancy::erase(backups, serving, &request, by).await?;
                 details(backups, serving, &request.name, by).await
             })
         };
@@ -129,7 +129,7 @@ impl TenantLifecycle for TenantsService {
     ) -> Result<Response<v1::TenantDetails>, Status> {
         let cancel: Change<v1::NamedTenant, _> = |backups, serving, request, by| {
             Box::pin(async move {
-                coffer_tenancy::cancel_erasure(&backups.keys, serving, &request.name, by).await?;
+                coffer_tenancy::cancel_erasure(backups, serving, &request.name, by).await?;
                 details(backups, serving, &request.name, by).await
             })
         };
@@ -142,7 +142,7 @@ impl TenantLifecycle for TenantsService {
     ) -> Result<Response<v1::ErasureReceipt>, Status> {
         observed("GetErasureReceipt", async {
             let (serving, deadline) = self.begin_read(&request)?;
-            coffer_tenancy::receipt(&self.backups.keys, &serving, &request.get_ref().name, &deadline).await
+            coffer_tenancy::receipt(&self.backups, &serving, &request.get_ref().name, &deadline).await
         })
         .await
     }
@@ -158,5 +158,34 @@ impl TenantLifecycle for TenantsService {
             })
         };
         observed("ReleaseTenant", self.change(request, release)).await
+    }
+
+    async fn list_key_places(
+        &self,
+        request: Request<v1::NamedTenant>,
+    ) -> Result<Response<v1::ListKeyPlacesResponse>, Status> {
+        observed("ListKeyPlaces", async {
+            let (serving, deadline) = self.begin_read(&request)?;
+            let places =
+                coffer_tenancy::list_places(&self.backups, &serving, &request.get_ref().name, &deadline)
+                    .await?;
+            Ok(message!(v1::ListKeyPlacesResponse { places }))
+        })
+        .await
+    }
+
+    async fn attest_key_place(
+        &self,
+        request: Request<v1::AttestKeyPlaceRequest>,
+    ) -> Result<Response<v1::KeyPlace>, Status> {
+        let attest: Change<(v1::AttestKeyPlaceRequest, String), _> =
+            |backups, serving, (request, user), by| {
+                Box::pin(async move { coffer_tenancy::attest(backups, serving, &request, user, by).await })
+            };
+        observed("AttestKeyPlace", async {
+            let user = self.backups.commands.access.describe(caller(request.extensions())?);
+            self.change(request.map(|request| (request, user)), attest).await
+        })
+        .await
     }
 }

@@ -11,7 +11,6 @@ use coffer_proto::v1::TenantCleanup;
 use coffer_replica::system_records::{self, Expect, PutError};
 use coffer_replica::{Deadline, PausePoint, ServiceError, Serving, linearize, refuse_unless_leader};
 use coffer_storage::{Feature, SystemKind, TenantRecords};
-use prost::Message;
 
 use super::report::no_tenant;
 use crate::Keys;
@@ -70,13 +69,17 @@ async fn send(
     let mut tenant = tenant.clone();
     if serving.features().has(Feature::TenantLifecycle) {
         let stored = records.named(&tenant.name).map(|(stored, _)| stored);
+        match stored.filter(|stored| stored.id == tenant.id) {
+            Some(stored) => tenant.created_index = stored.created_index,
+            // A removed tenant's record is new only under its name.
+            None if tenant.is_removed => {}
+            None => tenant.created_index = serving.engine.databases().published_index(),
+        }
         tenant.had_attached_wrap |=
             stored.is_some_and(|old| old.had_attached_wrap || (!old.is_wrap_detached && old.key_version > 0));
         tenant.is_wrap_detached = true;
     }
-    let kind = SystemKind::Tenant.number();
-    let value = tenant.encode_to_vec();
-    let revision = system_records::put(&serving.raft, kind, &tenant.name, expect, value, RAFT_LIMIT).await?;
+    let revision = serving.put_tenant(&tenant, expect, RAFT_LIMIT).await?;
     serving.reach(PausePoint::TenantRecordStored).await;
     Ok(revision)
 }
@@ -150,7 +153,7 @@ pub fn begin_cleanup(tenant: &mut TenantRecord, replaces_managed_key: bool, now_
     let has_managed_key = replaces_managed_key
         || progress(tenant).is_some_and(|earlier| earlier.has_managed_key && !is_complete(earlier));
     let progress = Some(message!(TenantCleanup { began_ms: now_ms, has_managed_key }));
-    tenant.cleanup = Some(CleanupRecord { progress, ..CleanupRecord::default() });
+    tenant.cleanup = Some(CleanupRecord { progress, is_reviewed: true, ..CleanupRecord::default() });
 }
 
 /// The progress of a tenant's last cleanup.
@@ -163,9 +166,10 @@ pub fn is_complete(cleanup: &TenantCleanup) -> bool {
     cleanup.members_ms != 0 && cleanup.backups_ms != 0
 }
 
-/// Whether a tenant's erasure or cleanup still has work for the members.
+/// Whether a tenant's cleanup still has work for the present members. A former member that is pending doesn't count.
 pub fn awaits_members(tenant: &TenantRecord) -> bool {
     progress(tenant).is_some_and(|progress| progress.members_ms == 0)
+        && tenant.cleanup.as_ref().is_some_and(|cleanup| !cleanup.are_present_members_done)
 }
 
 /// The databases of a tenant, sorted by name.

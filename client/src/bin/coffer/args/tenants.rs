@@ -137,6 +137,26 @@ pub enum Tenant {
         #[arg(long, value_name = "FILE")]
         public_key: PathBuf,
     },
+    /// List the members and the stores of backups that have held tenants' keys.
+    Places {
+        /// Only the places of this tenant, with those that its cleanup waits for.
+        name: Option<String>,
+    },
+    /// State that former members or stores are wiped or destroyed. Cleanups stop waiting for them, and receipts list them as attested.
+    Attest {
+        /// Their ids, from `coffer tenant places`.
+        #[arg(required = true, value_name = "PLACE")]
+        places: Vec<String>,
+        /// The person who answers for the statement. Tenants see this name in their receipts.
+        #[arg(long, value_name = "NAME")]
+        by: String,
+        /// What was done, such as 'disk shredded, ticket 4711'. Tenants see this text too.
+        #[arg(long, value_name = "TEXT")]
+        statement: String,
+        /// Don't ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Free the names of a removed or erased tenant, and take away all rights on them. It can't be restored afterwards.
     Release {
         /// The tenant.

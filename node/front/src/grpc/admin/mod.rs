@@ -7,6 +7,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use coffer_access::{Access, Resource, Right};
+use coffer_backup::ledger;
 use coffer_commands::Context;
 use coffer_commands::monitor::Monitor;
 use coffer_keys::rotation::Rotator;
@@ -93,7 +94,10 @@ impl AdminService {
         let member = self.member.clone();
         let access = self.access.clone();
         let run = move |serving| async move {
-            let verified = access.verify_new_member(id, &address);
+            let verified = async {
+                access.verify_new_member(id, &address).await?;
+                coffer_keys::tenants::check_new_member(&member, id, &address).await
+            };
             membership::add(&member, serving, id, address.clone(), verified, deadline).await
         };
         self.change(&deadline, run).await
@@ -119,7 +123,11 @@ impl AdminService {
     ) -> Result<Vec<v1::Member>, ServiceError> {
         let deadline = self.deadline(&request)?;
         let id = request.get_ref().id;
-        let run = move |serving| async move { membership::remove(serving, id, deadline).await };
+        let member = self.member.clone();
+        let run = move |serving: Arc<Serving>| async move {
+            ledger::note_leaving_member(&member, &serving, id, &deadline).await?;
+            membership::remove(serving, id, deadline).await
+        };
         self.change(&deadline, run).await
     }
 

@@ -1,6 +1,7 @@
 //! `coffer tenant`.
 
 mod data;
+mod places;
 pub(super) mod receipts;
 mod show;
 
@@ -106,6 +107,10 @@ pub async fn run(cx: &mut Context, args: args::Tenant) -> Result<(), Failure> {
         args::Tenant::Restore(restore) => return data::restore(cx, restore).await,
         args::Tenant::Export { name, file } => return data::export(cx, &name, &file).await,
         args::Tenant::Receipt { name } => return receipts::print(cx, &name).await,
+        args::Tenant::Places { name } => return places::list(cx, name.as_deref()).await,
+        args::Tenant::Attest { places, by, statement, yes } => {
+            return places::attest(cx, &places, &by, &statement, yes).await;
+        }
         args::Tenant::ReceiptKey => return receipts::print_key(cx).await,
         args::Tenant::VerifyReceipt { file, public_key } => {
             return receipts::verify(&mut cx.output, &file, &public_key);

@@ -45,6 +45,10 @@ pub fn verify(output: &mut Output, file: &Path, public_key: &Path) -> Result<(),
     lines.extend(
         items("destroyed").map(|item| format!("destroyed at {}: {}", text(&item["at"]), text(&item["what"]))),
     );
+    lines.extend(items("attested").map(|item| {
+        let [at, by, what, statement] = ["at", "by", "what", "statement"].map(|field| text(&item[field]));
+        format!("attested at {at} by {by}, and not verified: {what}. Statement: {statement}")
+    }));
     lines.extend(
         items("pending").map(|item| format!("PENDING: {}. {}", text(&item["what"]), text(&item["why"]))),
     );

@@ -7,6 +7,7 @@ use coffer_client::tenants::{
 use coffer_keyring::kms::KeyName;
 use serde_json::{Value, json};
 
+use super::places;
 use crate::commands::Context;
 use crate::commands::backups::time;
 use crate::failure::Failure;
@@ -97,6 +98,15 @@ fn life_lines(details: &TenantDetails, name: &str) -> Vec<String> {
             }
             None => format!("{keys} are not yet destroyed {}", waits_for(cleanup).join("; ")),
         });
+        lines.extend(cleanup.former_places.iter().map(|place| match &place.attestation {
+            Some(attestation) => {
+                format!("the former place {} is not verified, but attested by {}", place.id, attestation.by)
+            }
+            None => format!(
+                "the former place {} is pending: once it is wiped, run `coffer tenant attest`",
+                place.id
+            ),
+        }));
     }
     lines.extend(
         details.restore.as_ref().map(|restore| format!("restore {}: {}", restore.id, restore_text(restore))),
@@ -111,7 +121,11 @@ fn waits_for(cleanup: &TenantCleanup) -> Vec<String> {
     };
     let mut places =
         Vec::from_iter(cleanup.members.iter().filter(|member| member.done_ms == 0).map(on_member));
-    places.extend(cleanup.members.is_empty().then(|| "on the members".to_owned()));
+    if cleanup.members.is_empty() {
+        places.push("on the members".to_owned());
+    } else if places.is_empty() && cleanup.members_ms == 0 {
+        places.push("on the members of an earlier replica set".to_owned());
+    }
     places.extend((cleanup.backups_ms == 0).then(|| match cleanup.backups_problem.as_str() {
         "" => "in the backups".to_owned(),
         problem => format!("in the backups ({problem})"),
@@ -147,6 +161,7 @@ fn cleanup_json(cleanup: &TenantCleanup, end_ms: Option<i64>) -> Value {
     json!({
         "began": time(cleanup.began_ms), "complete": end_ms.map(time), "members": Vec::from_iter(cleanup.members.iter().map(member)),
         "backups_done": moment(cleanup.backups_ms), "backups_problem": cleanup.backups_problem, "locked_until": moment(cleanup.locked_until_ms),
+        "former_places": Vec::from_iter(cleanup.former_places.iter().map(places::to_json)),
     })
 }
 

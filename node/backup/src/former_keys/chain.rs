@@ -1,0 +1,247 @@
+//! The steps of a cleanup in one chain of backups. All calls block.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+use coffer_archive::{ArchiveError, Chain, Cmks, ListedChain, Manifest, WrapName, time_text};
+use coffer_keyring::secret::SecretArena;
+use coffer_proto::internal::v1::{
+    ChainRecord, ConversionSecret, DroppedDatabase, ErasedTenant, TenantRecord,
+};
+use coffer_proto::v1::ObjectLock;
+
+use super::Obstacle;
+use crate::error::{Result, refuse};
+use crate::leader::tenant_wraps::{Listing, is_outdated};
+
+/// A chain whose key is unwrapped, with the list of its tenants' wraps.
+pub(super) struct OpenedChain {
+    /// The chain's entry in the record of backups, or for an unrecorded chain what its head and its store say.
+    record: ChainRecord,
+    /// False for a chain in a forgotten store, and for a predecessor's chain.
+    is_recorded: bool,
+    /// For a predecessor's chain, the first log index that the two replica sets don't share; otherwise `u64::MAX`. The ids of databases are
+    /// log indexes, so from here on an id means another database in this chain than in the running replica set.
+    fork_index: u64,
+    listed: ListedChain,
+    chain: Chain,
+    wraps: Listing,
+    /// When the chain was opened, in milliseconds since 1970. Object locks are judged by this time.
+    opened_ms: i64,
+    /// The notes of dropped databases, which are read when an erasure needs them.
+    dropped: OnceCell<Result<Vec<DroppedDatabase>, ArchiveError>>,
+}
+
+/// What holds for all chains of one place.
+pub(super) struct ChainOpener {
+    /// The customer keys that may decrypt the chains.
+    pub(super) cmks: Cmks,
+    /// The store's object lock.
+    pub(super) lock: ObjectLock,
+    /// As in [`OpenedChain`].
+    pub(super) fork_index: u64,
+    pub(super) now_ms: i64,
+}
+
+impl ChainOpener {
+    /// Opens the `listed` chain with a call to the key service. `recorded` is the chain's entry in the record of backups, if it has one.
+    pub(super) fn open(&self, listed: ListedChain, recorded: Option<&ChainRecord>) -> Result<OpenedChain> {
+        if recorded.is_some_and(|recorded| recorded.cmk_arn.is_empty() != listed.head.cmk().is_none()) {
+            return Err(refuse("its head in the store was replaced"));
+        }
+        let record = recorded.cloned().unwrap_or_else(|| ChainRecord {
+            id: listed.head.id,
+            cmk_arn: listed.head.cmk().map(ToString::to_string).unwrap_or_default(),
+            lock: self.lock.into(),
+            ..ChainRecord::default()
+        });
+        Ok(OpenedChain {
+            record,
+            is_recorded: recorded.is_some(),
+            fork_index: self.fork_index,
+            chain: listed.open(&self.cmks)?,
+            wraps: listed.place.tenant_wraps()?,
+            listed,
+            opened_ms: self.now_ms,
+            dropped: OnceCell::new(),
+        })
+    }
+}
+
+impl OpenedChain {
+    /// The databases whose drops are in this chain's log.
+    pub(super) fn dropped(&self) -> Result<&[DroppedDatabase]> {
+        Ok(self.dropped.get_or_init(|| self.chain.dropped()).as_deref().map_err(Clone::clone)?)
+    }
+
+    /// The ids of the databases that `tenant` has converted, as far as those ids mean the same databases in this chain.
+    pub(super) fn converted_by<'a>(&self, tenant: &'a TenantRecord) -> impl Iterator<Item = u64> + use<'a> {
+        let fork_index = self.fork_index;
+        tenant.converted_databases.iter().copied().filter(move |id| *id < fork_index)
+    }
+
+    /// The databases that an unrecorded chain's own notes give to `tenant`. The tenant's record may not know those databases.
+    pub(super) fn noted_databases_of(&self, tenant: &TenantRecord) -> Result<Vec<u64>> {
+        let mut databases = Vec::new();
+        if self.is_recorded {
+            return Ok(databases);
+        }
+        for id in self.chain.converted_databases()? {
+            databases.extend((self.chain.converter_of(id)? == Some(tenant.id)).then_some(id));
+        }
+        let notes = self.chain.erased_tenants()?.into_iter();
+        let own_notes =
+            notes.filter(|note| note.record.as_ref().is_some_and(|erased| erased.id == tenant.id));
+        databases.extend(own_notes.flat_map(|note| note.databases));
+        Ok(databases)
+    }
+
+    /// Whether backups or segments of this chain may have a wrap of `tenant` inside, where the wrap can't be deleted.
+    pub(super) fn may_have_attached_wrap(&self, tenant: &TenantRecord) -> bool {
+        tenant.had_attached_wrap && !self.record.has_detached_wraps
+    }
+
+    /// The names of this chain's databases, by id. Release 0.2.0 has not noted which tenant a database belonged to.
+    pub(super) fn database_names(&self) -> Result<BTreeMap<u64, String>> {
+        let mut names =
+            BTreeMap::from_iter(self.dropped()?.iter().map(|dropped| (dropped.id, dropped.name.clone())));
+        for backup in &self.listed.backups {
+            let databases = Manifest::read(&self.chain, backup.id)?.databases;
+            names.extend(databases.into_iter().map(|database| (database.id, database.name)));
+        }
+        Ok(names)
+    }
+
+    /// Stores the keys of the databases that `tenant` has converted under the secret of the `conversion`. The plain keys stay for now.
+    pub(super) fn seal_converted_keys(
+        &self,
+        (tenant, revision): &(TenantRecord, u64),
+        conversion: &ConversionSecret,
+    ) -> Result<Option<Obstacle>> {
+        if self.is_recorded && conversion.last_chain.is_some_and(|last| self.record.id > last) {
+            return Ok(None);
+        } else if self.record.open.is_some() {
+            return Err(refuse(
+                "it is written to until the next full backup is complete: `coffer backup now --full` starts one",
+            ));
+        }
+        let mut bytes = conversion.secret.to_vec();
+        let sealed = conversion.sealed.clone().unwrap_or_default();
+        let bytes = bytes
+            .as_mut_slice()
+            .try_into()
+            .map_err(|_| ArchiveError::System("the secret of the conversion is malformed".to_owned()))?;
+        let secret =
+            SecretArena::default().adopt(bytes).map_err(|error| ArchiveError::System(error.to_string()))?;
+        let mut has_databases = false;
+        for id in self.converted_by(tenant) {
+            self.chain.convert_keys(id, &secret, &sealed)?;
+            has_databases |= self.chain.converter_of(id)?.is_some();
+        }
+        // A restore of the whole replica set has no other source for the tenant's key.
+        if has_databases && self.is_encrypted() && !self.wraps.contains_key(&tenant.id) {
+            self.chain.put_tenant_wrap(tenant, *revision)?;
+        }
+        Ok(None)
+    }
+
+    /// Deletes the former wraps of `tenant` and the plain keys of its converted databases, so that only its present key reads the chain.
+    pub(super) fn keep_present_key(
+        &self,
+        (tenant, revision): &(TenantRecord, u64),
+    ) -> Result<Option<Obstacle>> {
+        let has_tenant = self.wraps.contains_key(&tenant.id) || self.may_have_attached_wrap(tenant);
+        if has_tenant && self.is_encrypted() && is_outdated(&self.record, &self.wraps, tenant) {
+            // Restores take the wrap with the highest revision, and a predecessor's revisions can be higher than this replica set's.
+            let after_others = self.wraps_of(tenant).iter().map(|name| name.revision() + 1);
+            let revision = after_others.filter(|_| !self.is_recorded).fold(*revision, u64::max);
+            self.chain.put_tenant_wrap(tenant, revision)?;
+        }
+        // A recorded chain can already have a later wrap than the one in `tenant`, from a rewrap during this sweep.
+        let is_former = |name: &&WrapName| match self.is_recorded {
+            true => !name.is_as_new_as(tenant, *revision),
+            false => !name.has_wrap_of(tenant),
+        };
+        let has_present_wrap = !tenant.wrapped_key.is_empty();
+        let former =
+            Vec::from_iter(self.wraps_of(tenant).iter().filter(is_former).filter(|_| has_present_wrap));
+        let mut sealed = Vec::new();
+        let mut has_unsealed = false;
+        for id in self.converted_by(tenant) {
+            if self.chain.converter_of(id)?.is_some() {
+                sealed.push(id);
+            } else if !self.is_recorded && self.record.id.cast_signed() <= tenant.converted_ms {
+                has_unsealed |= self.chain.has_keys(id)?;
+            }
+        }
+        if let Some(lock) = self.lock().filter(|_| !former.is_empty() || !sealed.is_empty()) {
+            return Ok(Some(lock));
+        }
+        self.listed.place.delete_tenant_wraps(former)?;
+        sealed.iter().try_for_each(|id| self.chain.delete_plain_keys(*id))?;
+        if has_unsealed {
+            return Err(refuse(
+                "it has a database from before its conversion, which needs no key of the tenant: delete these backups, and attest that",
+            ));
+        }
+        let has_former_wrap_inside =
+            self.may_have_attached_wrap(tenant) && !tenant.former_keys.is_empty() && self.is_encrypted();
+        Ok(has_former_wrap_inside.then(|| Obstacle {
+            problem: format!(
+                "release 0.2.0 has begun chain {}, which opens with a former key until it expires or is deleted",
+                self.record.id
+            ),
+            locked_until_ms: self.record.kept_until_ms,
+        }))
+    }
+
+    /// Deletes all wraps of `tenant`, the `customData` of its dropped users, and the keys of the databases in `note`. Stores the note
+    /// first, so that restores leave the tenant out.
+    pub(super) fn erase(&self, tenant: &TenantRecord, note: &ErasedTenant) -> Result<Option<Obstacle>> {
+        if !self.is_recorded
+            || tenant.cleanup.as_ref().is_some_and(|cleanup| self.record.id <= cleanup.last_job)
+        {
+            self.chain.note_erasure(note)?;
+        }
+        let wraps = self.wraps_of(tenant);
+        let mut readable = Vec::new();
+        for id in &note.databases {
+            readable.extend(self.chain.has_keys(*id)?.then_some(*id));
+        }
+        let custom_data = self.listed.place.custom_data_of(&tenant.dropped_users)?;
+        let has_objects = !wraps.is_empty() || !readable.is_empty() || !custom_data.is_empty();
+        if let Some(lock) = self.lock().filter(|_| has_objects) {
+            return Ok(Some(lock));
+        }
+        self.listed.place.delete_custom_data(&custom_data)?;
+        self.listed.place.delete_tenant_wraps(wraps)?;
+        readable.iter().try_for_each(|id| self.chain.shred(*id).map(drop))?;
+        Ok(None)
+    }
+
+    /// Whether `database` means the same database in this chain as in the running replica set.
+    pub(super) fn shares(&self, database: u64) -> bool {
+        database < self.fork_index
+    }
+
+    fn is_encrypted(&self) -> bool {
+        !self.record.cmk_arn.is_empty()
+    }
+
+    fn wraps_of(&self, tenant: &TenantRecord) -> &[WrapName] {
+        self.wraps.get(&tenant.id).map_or(&[], Vec::as_slice)
+    }
+
+    /// The obstacle that the store's object lock is, while the lock keeps this chain's keys from being deleted.
+    fn lock(&self) -> Option<Obstacle> {
+        let locked_until_ms = self.chain.head().first_until_ms;
+        (self.record.lock() != ObjectLock::None && locked_until_ms > self.opened_ms).then(|| Obstacle {
+            problem: format!(
+                "chain {} is locked in the store until {}",
+                self.record.id,
+                time_text(locked_until_ms)
+            ),
+            locked_until_ms,
+        })
+    }
+}

@@ -1,0 +1,220 @@
+//! One pass of cleanups over all chains in some stores. All calls block.
+
+use std::collections::BTreeSet;
+
+use coffer_archive::store::Store;
+use coffer_archive::{Catalog, ChainPlace, time_text};
+use coffer_keyring::{ClusterId, DatabaseId};
+use coffer_keys::tenants::store::is_erased;
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ErasedTenant, PlaceRecord, TenantRecord};
+use coffer_storage::{ADMIN, Engine, TenantRecords};
+
+use super::chain::{ChainOpener, OpenedChain};
+use super::{Obstacle, Outcomes};
+use crate::backups::Backups;
+use crate::error::{Result, refuse};
+use crate::ledger::{Ledger, store_place_id};
+
+/// The chains of one place by their ids. A chain that can't be opened has the reason instead.
+type Chains = Vec<(u64, Result<OpenedChain>)>;
+
+/// The opened chains of some places, which all have backups of the same replica set.
+pub(super) struct Sweep<'a> {
+    backups: &'a Backups,
+    /// The engine of the running replica set.
+    live: &'a Engine,
+    record: &'a BackupRecord,
+    /// By the ids of the places. A store that can't be read has the reason instead of its chains.
+    places: Vec<(String, Result<Chains>)>,
+}
+
+impl<'a> Sweep<'a> {
+    /// Opens the chains in all stores that `record` names.
+    pub(super) fn of_stores_in_use(
+        backups: &'a Backups,
+        live: &'a Engine,
+        record: &'a BackupRecord,
+        ledger: &Ledger,
+    ) -> Self {
+        let mut sweep = Self { backups, live, record, places: Vec::new() };
+        for store in &record.stores {
+            let id = store_place_id(ledger.replica_set(), &store.location.clone().unwrap_or_default());
+            // A store that was added since the ledger was read is left to the next sweep.
+            let Some(place) = ledger.place(&id) else { continue };
+            let recorded = Vec::from_iter(record.chains.iter().filter(|chain| chain.store == store.id));
+            let chains = backups
+                .store(record, store.id)
+                .and_then(|store| sweep.open_chains(&store, place, &recorded, u64::MAX));
+            sweep.places.push((id, chains));
+        }
+        sweep
+    }
+
+    /// Opens the chains of a `place` that the replica set has left.
+    pub(super) fn of_former_store(
+        backups: &'a Backups,
+        live: &'a Engine,
+        record: &'a BackupRecord,
+        ledger: &Ledger,
+        place: &PlaceRecord,
+    ) -> Self {
+        let mut sweep = Self { backups, live, record, places: Vec::new() };
+        let chains = sweep.open_former_chains(ledger, place);
+        sweep.places.push((place.id.clone(), chains));
+        sweep
+    }
+
+    fn open_former_chains(&self, ledger: &Ledger, place: &PlaceRecord) -> Result<Chains> {
+        let set = &place.replica_set;
+        let retirement_ms = match ledger.is_of_predecessor(place).then(|| ledger.retirement_ms(set)) {
+            Some(None) => {
+                return Err(refuse(format!(
+                    "the replica set {set} may still run, so its backups are left alone: wipe its members, and attest that with \
+                     `coffer tenant attest`"
+                )));
+            }
+            retirement_ms => retirement_ms.flatten(),
+        };
+        let store = self.backups.new_store(&place.store.clone().unwrap_or_default())?;
+        if let Some(retirement_ms) = retirement_ms {
+            let catalog = Catalog::read(&store, &cluster_id(place)?)?;
+            let segments = catalog.chains.iter().flat_map(|chain| &chain.segments);
+            if let Some(shipped_ms) =
+                segments.map(|segment| segment.until_ms).max().filter(|ms| *ms > retirement_ms)
+            {
+                return Err(refuse(format!(
+                    "the replica set {set} has shipped its log at {}, after its members were attested as wiped: stop and wipe its \
+                     members, and attest one of them again",
+                    time_text(shipped_ms)
+                )));
+            }
+        }
+        let fork_index = if ledger.is_of_predecessor(place) { place.left_index } else { u64::MAX };
+        let chains = self.open_chains(&store, place, &[], fork_index)?;
+        // The same URL may lead to another disk or another service by now, so an empty store proves nothing.
+        if chains.is_empty() {
+            return Err(refuse(format!(
+                "the store has no backups of the replica set {set}: if they were deleted, attest that with `coffer tenant attest`"
+            )));
+        }
+        Ok(chains)
+    }
+
+    /// Opens the `recorded` chains of `place`, and any other chain there that has keys, such as one that was forgotten.
+    fn open_chains(
+        &self,
+        store: &Store,
+        place: &PlaceRecord,
+        recorded: &[&ChainRecord],
+        fork_index: u64,
+    ) -> Result<Chains> {
+        let cluster = cluster_id(place)?;
+        let mut accepted = self.record.clone();
+        let with_key = |key: &String| ChainRecord { cmk_arn: key.clone(), ..ChainRecord::default() };
+        accepted.chains.extend(place.chain_keys.iter().map(with_key));
+        let opener = ChainOpener {
+            cmks: self.backups.cmks(&accepted),
+            lock: place.store.clone().unwrap_or_default().lock(),
+            fork_index,
+            now_ms: self.backups.member.now_ms(),
+        };
+        let mut listed = Catalog::read(store, &cluster)?.chains;
+        let mut ids = BTreeSet::from_iter(recorded.iter().map(|chain| chain.id));
+        for id in store.list(&format!("{cluster}/"))?.iter().filter_map(|folder| folder.name.parse().ok()) {
+            let chain = ChainPlace { store: store.clone(), cluster: cluster.clone(), id };
+            if !ids.contains(&id) && chain.has_key_objects()? {
+                ids.insert(id);
+            }
+        }
+        let mut open = |id: u64| {
+            let found = listed.extract_if(.., |chain| chain.head.id == id).next();
+            let Some(found) = found else {
+                return Err(refuse("the store doesn't list a readable head of it"));
+            };
+            opener.open(found, recorded.iter().copied().find(|chain| chain.id == id))
+        };
+        Ok(ids.into_iter().map(|id| (id, open(id))).collect())
+    }
+
+    /// Does the next step for each of the `tenants` in each chain, also if another chain fails.
+    pub(super) fn run(&self, tenants: &[(TenantRecord, u64)]) -> Outcomes {
+        let outcome = |stored: &(TenantRecord, u64)| {
+            let note = is_erased(&stored.0).then(|| self.erasure_note(&stored.0)).transpose();
+            let in_place = |(id, chains): &(String, Result<Chains>)| {
+                let obstacle = match (chains, &note) {
+                    (Err(error), _) | (_, Err(error)) => Some(Obstacle::of(error)),
+                    (Ok(chains), Ok(note)) => self.clean(chains, stored, note.as_ref()),
+                };
+                (id.clone(), obstacle)
+            };
+            (stored.0.id, self.places.iter().map(in_place).collect())
+        };
+        tenants.iter().map(outcome).collect()
+    }
+
+    /// Does one tenant's step in the `chains` of one place. `note` is present if the tenant is erased. Returns what is in the way.
+    fn clean(
+        &self,
+        chains: &Chains,
+        stored: &(TenantRecord, u64),
+        note: Option<&ErasedTenant>,
+    ) -> Option<Obstacle> {
+        let tenant = &stored.0;
+        let last_job = tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.last_job);
+        // A backup that began before the cleanup may still store former keys.
+        let running = self.record.job.as_ref().filter(|job| !job.test && job.id <= last_job);
+        let mut obstacles =
+            Vec::from_iter(running.map(|job| Obstacle::of(format!("backup {} is running", job.id))));
+        for (id, opened) in chains {
+            let done = opened.as_ref().map_err(ToString::to_string).and_then(|opened| {
+                let done = match (note, &tenant.conversion_secret) {
+                    (Some(note), _) => opened.erase(tenant, note),
+                    (None, Some(conversion)) => opened.seal_converted_keys(stored, conversion),
+                    (None, None) => opened.keep_present_key(stored),
+                };
+                done.map_err(|error| error.to_string())
+            });
+            obstacles.extend(done.unwrap_or_else(|why| Some(Obstacle::of(format!("chain {id}: {why}")))));
+        }
+        Obstacle::worst(obstacles)
+    }
+
+    /// The note of the erasure of `tenant`, with all databases that the swept chains know as the tenant's.
+    fn erasure_note(&self, tenant: &TenantRecord) -> Result<ErasedTenant> {
+        let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
+        let mut databases = BTreeSet::new();
+        let mut with_matching_names = BTreeSet::new();
+        let mut of_others = BTreeSet::from([ADMIN.0]);
+        let chains = self.places.iter().flat_map(|(_, chains)| chains).flatten();
+        let opened_chains = Vec::from_iter(chains.flat_map(|(_, opened)| opened));
+        for opened in &opened_chains {
+            databases.extend(opened.converted_by(tenant));
+            databases.extend(opened.noted_databases_of(tenant)?);
+            for dropped in opened.dropped()?.iter().filter(|dropped| dropped.tenant_id != 0) {
+                if dropped.tenant_id == tenant.id { &mut databases } else { &mut of_others }
+                    .insert(dropped.id);
+            }
+            if opened.may_have_attached_wrap(tenant) {
+                let names = opened.database_names()?.into_iter();
+                let matching = names.filter(|(_, name)| TenantRecords::matches(&patterns, name));
+                with_matching_names.extend(matching.map(|(id, _)| id));
+            }
+        }
+        databases.extend(with_matching_names.difference(&of_others));
+        // The tenant's databases are dropped by now, so a database that still exists is not the tenant's.
+        let is_live = |id: u64| {
+            opened_chains.iter().all(|opened| opened.shares(id))
+                && self.live.databases().name(DatabaseId(id)).is_some()
+        };
+        databases.retain(|id| !is_live(*id));
+        Ok(ErasedTenant {
+            record: Some(tenant.clone()),
+            databases: databases.into_iter().collect(),
+            log_index: tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.log_index),
+        })
+    }
+}
+
+fn cluster_id(place: &PlaceRecord) -> Result<ClusterId> {
+    ClusterId::parse(&place.replica_set).map_err(|_| refuse("the ledger has a malformed id of a replica set"))
+}
