@@ -23,7 +23,8 @@ fn unknown(checked_ms: i64, reason: impl ToString) -> BackupCheck {
     found(CheckOutcome::Unknown, reason, checked_ms)
 }
 
-/// Returns the `last` result of a check that is repeated every `period`, or an unknown result if a good one is too old.
+/// Returns the `last` result of a check that is repeated every `period`. Returns an unknown result instead if
+/// there was no check, or if a good result is too old.
 fn unless_outdated(last: Option<BackupCheck>, period: Duration, now_ms: i64) -> BackupCheck {
     let Some(last) = last else { return unknown(0, "this leader has not checked it yet") };
     let age = Duration::from_millis(now_ms.abs_diff(last.checked_ms));

@@ -16,13 +16,14 @@ use crate::changes::catalog_change;
 use crate::error::{BackupError, Result};
 use crate::scratch::{Loaded, Scratch, ScratchHost};
 
-/// How many of the drops between two backups are tried, the last first. The last drop is the right one, unless it found nothing to drop.
+/// The most drops between two backups that a search for the last state tries, newest first. The newest drop
+/// is the right entry, unless that command found nothing to drop.
 const MAX_DROPS: usize = 16;
 
 /// Why the restore of a database is refused or cancelled after `coffer tenant erase`.
 pub(crate) const ERASURE_ORDERED: &str = "the database is of a tenant whose erasure was ordered";
 
-/// What to take out of the backups.
+/// A request to restore one database, or one of its collections, from the backups.
 pub struct Extract<'a> {
     /// The backups to search.
     pub catalog: &'a Catalog,
@@ -282,7 +283,7 @@ impl Extract<'_> {
         self.host.map_or(Ok(()), ScratchHost::proceed)
     }
 
-    /// The databases of the member that does this work.
+    /// Returns the storage engine of the member that runs this restore; `None` in a tool without a member.
     fn live(&self) -> Option<&Arc<Engine>> {
         self.host.map(|host| &host.engine)
     }

@@ -51,7 +51,7 @@ pub use scratch::{Scratch, ScratchHost};
 pub use shipped_log::ShippedLog;
 pub use worker::hold_log;
 
-/// Does this member's part of the backups, until it is dropped. The member must be serving.
+/// Runs the backup tasks that every member has, until the future is dropped. The member must be serving.
 pub async fn work(backups: &Arc<Backups>) -> Infallible {
     let Ok(serving) = backups.member.serving() else { return std::future::pending().await };
     tokio::select! {

@@ -1,4 +1,5 @@
-//! Reads and changes the replica set's record of its backups.
+//! Reads and changes the *backup record*: the replicated system record with the backup stores, the policy,
+//! the chains and the current job.
 
 use std::time::Duration;
 
@@ -13,27 +14,29 @@ use prost::Message;
 use crate::error::{Result, refuse};
 use crate::policy::Policy;
 
-/// Tries of a change. Between two of them, another change has succeeded.
+/// The most attempts of [`edit`]. An attempt is retried only if a concurrent change of the record has
+/// succeeded.
 const TRIES: u32 = 20;
 
-/// How long a leader may take to confirm that it leads, and to write the record.
+/// How long a leader may take to confirm its leadership, and how long to write the backup record.
 pub(crate) const RAFT_LIMIT: Duration = Duration::from_secs(10);
 
-/// Longest text in the record, in bytes.
+/// The maximum length of a message in the backup record, in bytes.
 const MAX_TEXT: usize = 600;
 
-/// The record in this member's current state.
+/// Reads the backup record from this member's applied state, which can be behind the leader's.
 pub(crate) fn read(engine: &Engine) -> Result<BackupRecord> {
     Ok(read_backups(engine)?.0)
 }
 
-/// The record with all acknowledged changes; only on the leader.
+/// Reads the backup record with all acknowledged changes. Fails unless this member is the leader.
 pub(crate) async fn latest(serving: &Serving) -> Result<BackupRecord> {
     linearize(&serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
     read(&serving.engine)
 }
 
-/// Changes the record by compare-and-set, and returns it with the result of `change`.
+/// Changes the backup record by compare-and-set, and returns the new record with the result of `change`.
+/// `change` runs again after each conflict.
 pub(crate) async fn edit<T>(
     serving: &Serving,
     change: impl Fn(&mut BackupRecord) -> Result<T>,
@@ -82,7 +85,8 @@ pub(crate) fn plain_chains(record: &BackupRecord) -> impl Iterator<Item = &Chain
     record.chains.iter().filter(|chain| chain.cmk_arn.is_empty())
 }
 
-/// The standby key that decrypts a chain.
+/// Returns the record's entry for the standby key that decrypts `chain`; `None` if the chain has no standby
+/// key.
 pub(crate) fn standby_of(record: &BackupRecord, chain: u64) -> Option<&StandbyChains> {
     record.standbys.iter().find(|standby| standby.chains.contains(&chain))
 }
@@ -100,13 +104,14 @@ pub(crate) fn drop_empty_stores(record: &mut BackupRecord) {
     });
 }
 
-/// The next id: the time, unless the clock was set back.
+/// Allocates an id for a job, a chain, a deletion or a restore. The id is `now_ms`, or the last id plus 1 if
+/// that is higher, so ids increase even if the clock is set back.
 pub(crate) fn next_id(record: &mut BackupRecord, now_ms: i64) -> u64 {
     record.last_id = (record.last_id + 1).max(now_ms.unsigned_abs());
     record.last_id
 }
 
-/// A text as the record keeps it.
+/// Truncates `text` to [`MAX_TEXT`] bytes, so that a long error message can't make a system record too large.
 pub(crate) fn short(text: &str) -> String {
     text[..text.floor_char_boundary(MAX_TEXT)].to_owned()
 }

@@ -1,4 +1,4 @@
-//! Loads a backup and replays its log: the one way in which anything is restored.
+//! Loads a backup and replays its log. Every kind of restore, and the restore test, goes through this module.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -12,7 +12,7 @@ use coffer_storage::{ADMIN, Engine, Restoration, on_wiped_stack};
 
 use crate::error::{BackupError, Result};
 
-/// Chunks that wait between the thread that decrypts and the one that writes.
+/// The most chunks that are queued between the decrypting thread and the writing thread.
 const QUEUED_CHUNKS: usize = 64;
 
 /// The state after a replay.
@@ -24,9 +24,10 @@ pub struct Replayed {
     pub index: u64,
     /// The time of the last replayed command, or of the backup if no command was replayed.
     pub time_ms: i64,
-    /// Wanted databases that exist in this state, but not in the backup: shredded, or dropped while it was taken.
+    /// The wanted databases that exist in this state, but whose data the backup lacks: the database was
+    /// shredded, or was dropped while the backup was taken.
     pub lacking: BTreeSet<DatabaseId>,
-    /// The lacking databases that have become a tenant's, whose key the chain could not get.
+    /// The databases in `lacking` that were converted to a tenant's key, which the chain could not get.
     pub needing_tenant_key: BTreeSet<DatabaseId>,
 }
 
@@ -37,7 +38,7 @@ pub struct Replayed {
 /// its last call, and ends the work by returning an error.
 ///
 /// # Errors
-/// Those of `proceed`; the store or the disk fails; an object is missing, corrupted or of a newer version.
+/// `proceed` fails; the store or the disk fails; or an object is missing, corrupted or of a newer version.
 pub fn replay(
     plan: &RestorePlan<'_>,
     chain: &Chain,

@@ -65,7 +65,8 @@ pub(crate) struct Loaded {
 }
 
 impl ScratchHost {
-    /// The work must end when `cancel` is cancelled. The erasure of a tenant whose data is in the scratch directory cancels that token.
+    /// Creates the host for work that must end when `cancel` is cancelled. The erasure of a tenant whose data
+    /// is in the scratch directory cancels that token.
     pub(crate) fn new(backups: &Backups, serving: &Serving, cancel: CancellationToken) -> Self {
         Self { engine: serving.engine.clone(), keys: backups.keys.clone(), cancel }
     }
@@ -99,7 +100,7 @@ impl Drop for Folder {
         // A chaos build tracks files in the disk that wrote them, so that disk must delete them. One sync of the parent covers all files.
         let removed = remove_tree(&ScratchDisk(self.disk.clone()), &self.path);
         if let Err(error) = removed {
-            tracing::warn!(%error, path = %self.path.display(), "can't delete a temporary restore");
+            tracing::warn!(%error, path = %self.path.display(), "failed to delete a scratch directory");
         } else if let Some(parent) = self.path.parent() {
             // If the sync fails, a crash can bring back only files that nobody can read.
             drop(self.disk.sync_dir(parent));
@@ -116,7 +117,8 @@ impl Scratch {
         Self::on_host(parent, None)
     }
 
-    /// As [`Self::new`], and registers the directory with `host`, if there is one.
+    /// Creates a scratch directory below `parent`. With a `host`, registers the directory there, so that an
+    /// erasure can cancel the work. Blocks.
     pub(crate) fn on_host(parent: &Path, host: Option<&ScratchHost>) -> Result<Self> {
         let path = parent.join(format!("restore-{:016x}", rand::random::<u64>()));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&path);

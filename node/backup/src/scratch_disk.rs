@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use coffer_disk::{Disk, DiskFile, DiskMeta, OpenMode};
 
-/// Larger files are still synced. Otherwise gigabytes would pile up in the page cache, and delay the syncs of the member's log.
+/// The size above which a scratch file is still synced. Otherwise gigabytes would pile up in the page cache,
+/// and delay the syncs of the member's log.
 const MAX_UNSYNCED_BYTES: u64 = 4 << 20;
 
 /// Passes all operations on to another disk, except for most syncs.

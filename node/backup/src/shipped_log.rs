@@ -11,7 +11,7 @@ use crate::backups::Backups;
 use crate::error::{BackupError, Result};
 use crate::record;
 
-/// What the stores have of a replica set's log. All methods block.
+/// The part of a replica set's log that the backup stores have. All methods block.
 pub struct ShippedLog {
     catalog: Catalog,
     cmks: Cmks,
@@ -74,8 +74,9 @@ impl ShippedLog {
         self.end().is_none_or(|(index, _)| index < next.max(own_end))
     }
 
-    /// Appends the entries that `log` lacks, and replaces those that it has from a deposed leader. `with_tenant_keys` lets a chain decrypt the
-    /// databases that have become a tenant's. Returns the number of new entries.
+    /// Appends the shipped entries that `log` lacks, and replaces the entries that `log` has from a deposed
+    /// leader. `with_tenant_keys` lets a chain decrypt the databases that were converted to a tenant's key.
+    /// Returns the number of new entries.
     ///
     /// # Errors
     /// The store, a key or the disk fails. The entries up to the failure stay in `log`.
@@ -144,8 +145,8 @@ fn first_uncommitted(log: &LogStore) -> u64 {
     log.committed().max(log.purged()).map_or(0, |id| id.index + 1)
 }
 
-/// Reads the entry `id` without its parts for shredded databases, and adds newly found ones to `shredded`. Those parts are not needed,
-/// because a later entry drops each of those databases.
+/// Reads the entry `id` without its parts for shredded databases, and adds newly found shredded databases to
+/// `shredded`. The missing parts are not needed, because a later entry drops each shredded database.
 fn whole_entry(
     chain: &Chain,
     segment: &mut Segment,

@@ -1,4 +1,5 @@
-//! Tenants with all their details.
+//! Builds the detailed descriptions of tenants: status, usage, and the progress of cleanups, restores and
+//! erasures.
 
 use std::sync::Arc;
 

@@ -35,7 +35,8 @@ pub async fn erase(
     }
     let (tenant, _) = store::find(serving, &request.name, deadline).await?;
     require(serving.features(), Feature::TenantLifecycle)?;
-    // Members destroy a record by destroying the keys of the files that have it.
+    // An erasure needs encryption, because members destroy a record by destroying the keys of the files that
+    // contain the record.
     require_encryption(serving)?;
     // The waiting time must not count from this member's own clock, which may be behind.
     if backups.member.time().belief().time_ms.is_none() {
@@ -96,7 +97,8 @@ pub async fn cancel_erasure(
 pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
     loop {
         let records = next_round(serving).await;
-        // The key is made early, so that a tenant can save the public key long before an erasure.
+        // Create the receipt signing key early, so that a tenant can save the public key long before an
+        // erasure.
         drop(policy::ensure_receipt_key(serving).await);
         for (tenant, _) in records.all().filter(|(tenant, _)| tenant.erasure.is_some()) {
             note_failure(tenant, Box::pin(advance(backups, serving, tenant)).await);

@@ -4,7 +4,7 @@
 //! - An incomplete archive ends with an error.
 //! - A client that doesn't read can't keep a revoked tenant's key in memory.
 //! - An export ends when its tenant is suspended or removed, or when the tenant's erasure is ordered.
-//! - One tenant's exports can't keep another tenant from starting one.
+//! - One tenant's exports can't keep another tenant from starting an export.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,16 +25,16 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Most exports at once on a member.
+/// The most concurrent exports on a member.
 const MAX_EXPORTS: usize = 16;
 
-/// A tenant that has a running export gets another only while the member runs fewer than this many. The rest of [`MAX_EXPORTS`] is kept
-/// for the tenants that have none.
+/// The number of running exports from which a tenant that already has an export is refused another. The rest
+/// of [`MAX_EXPORTS`] is reserved for tenants without a running export.
 const SHARED_EXPORTS: usize = 4;
 
 const MAX_PIECE_BYTES: usize = 1 << 20;
 
-/// How long reading one piece may take, and how long the client may take to accept one.
+/// The timeout for reading one piece of an export, and for the client to accept one piece.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often an export checks that its tenant is not locked.
@@ -49,13 +49,13 @@ pub struct Exports {
 /// The tenant id of each running export.
 type Running = Arc<Mutex<Vec<u64>>>;
 
-/// Counts one export as running until it is dropped.
+/// A slot among the member's running exports. Dropping the permit frees the slot.
 struct Permit {
     running: Running,
     tenant_id: u64,
 }
 
-/// An export that is under way. Dropping it ends the export.
+/// A running export of a tenant. Dropping this value ends the export.
 pub struct Export {
     pieces: mpsc::Receiver<ExportPiece>,
     /// The task that reads the databases; `None` once its result is taken.
@@ -98,7 +98,7 @@ impl Drop for Permit {
 }
 
 impl Exports {
-    /// The exports of the member of `context`.
+    /// Creates the export state for the member of `context`, with no export running.
     pub fn new(context: Context) -> Self {
         Self { context, running: Running::default() }
     }
@@ -229,7 +229,8 @@ impl Reader {
         self.tenant.is_suspended || self.tenant.erasure.is_some()
     }
 
-    /// Runs blocking work within the tenant's share.
+    /// Runs the blocking `work` as a request that counts against the tenant's share of the member's
+    /// resources.
     async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
@@ -239,7 +240,7 @@ impl Reader {
         let deadline = Deadline::after(TIMEOUT);
         let place = self.context.reads.enter_for(consumer, 0, &deadline).await?;
         let work = async {
-            // Within the request, so that passing the gate bills the tenant.
+            // Check admission inside the request, so that passing the gate bills the tenant.
             self.check_admitted()?;
             blocking("the next documents were read", place, &deadline, work).await
         };

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::cleanup::machine::{pending_places, reviewed};
 
-/// What no erasure reaches.
+/// The receipt's statements about data that no erasure destroys.
 const NOT_COVERED: [&str; 5] = [
     "Copies of disks or of backups that were made outside this replica set, and other replica sets that were restored from its backups.",
     "Exports, and whatever applications have read.",
@@ -25,20 +25,21 @@ const NOT_COVERED: [&str; 5] = [
      upgrade to release 0.4.0. That data stays in backups until they expire.",
 ];
 
-/// For a tenant whose data may be older than the ledger.
+/// The receipt's caveat for a tenant whose data may be older than the ledger.
 const BEFORE_THE_LEDGER: &str = "Members, stores of backups and earlier replica sets that a release before 0.4.0 has given up without a \
      trace, such as a forgotten store. Whether there were any can't be known.";
 
-/// For a tenant that a predecessor has had.
+/// The receipt's caveat for a tenant that already existed in a predecessor of this replica set.
 const AFTER_THE_BACKUPS: &str = "Members and stores that a replica set got after the end of the backups from which this one was restored.";
 
-/// `coffer tenant verify-receipt` of release 0.3.0 doesn't print `attested`, but prints this line.
+/// The receipt's caveat about attested places. `coffer tenant verify-receipt` of release 0.3.0 doesn't print
+/// the field `attested`, so without this line a reader would take those places for verified.
 const ATTESTED: &str = "Coffer has not verified the places that this receipt lists as attested. An operator has attested their destruction.";
 
-/// The reason for a part that only waits for its turn.
+/// The receipt's reason for a pending part that has met no obstacle, and is just not done yet.
 const NOT_YET: &str = "This step is not done yet.";
 
-/// The parts of an erasure, by what is known of each.
+/// The parts of an erasure, grouped as the receipt lists them.
 #[derive(Default)]
 struct Parts {
     destroyed: Vec<Value>,
@@ -116,7 +117,8 @@ fn statement(tenant: &TenantRecord, erasure: TenantErasure, ledger: &Ledger, now
 }
 
 impl Parts {
-    /// Adds a step of the erasure that is no place. `done_ms` is 0 while the step is pending.
+    /// Adds a step of the erasure that doesn't belong to a place of the ledger. `done_ms` is 0 while the step
+    /// is pending.
     fn add_step(&mut self, what: &str, done_ms: i64, why_pending: &str) {
         match done_ms {
             0 => self.pending.push(json!({ "what": what, "why": why_pending })),
@@ -128,7 +130,7 @@ impl Parts {
     fn add_places(&mut self, tenant: &TenantRecord, ledger: &Ledger) {
         let cleanup = tenant.cleanup.clone().unwrap_or_default();
         for SettledPlace { place_id, at_ms, is_attested } in &cleanup.settled {
-            // A full ledger has dropped its oldest attested places.
+            // The place can be missing, because a full ledger evicts its oldest attested places.
             let place = ledger.place(place_id);
             let what =
                 place.map_or_else(|| "Its keys in a former place".to_owned(), |place| what(place, ledger));
@@ -177,7 +179,8 @@ fn why_pending(place: &PlaceRecord, cleanup: &CleanupRecord) -> String {
         (KeyPlaceKind::Store, Some(obstacle)) if obstacle.locked_until_ms != 0 => {
             return format!("Some backups are locked until {}.", time_text(obstacle.locked_until_ms));
         }
-        // The obstacle's own text can name the operator's machines.
+        // Don't show the obstacle's own text to the tenant, because that text can name the operator's
+        // machines.
         (KeyPlaceKind::Store, Some(_)) => "The backups could not all be changed yet.",
         (KeyPlaceKind::Store, None) => NOT_YET,
         (KeyPlaceKind::Member, _) if !is_in_use(place) => {

@@ -13,17 +13,18 @@ use coffer_storage::Engine;
 use crate::changes::catalog_change;
 use crate::error::Result;
 
-/// Most writes that are listed on each side of the time. As many drops are listed in addition.
+/// The most writes that are listed on each side of the requested time. The same number of drops can be listed
+/// in addition.
 const WRITES: usize = 50;
 
-/// How far from the time drops are looked for, however many other writes lie in between.
+/// How far from the requested time the search for drops continues, even if enough other writes were found.
 const DROPS_WITHIN_MS: i64 = 60_000;
 
-/// Most segments of the log that are read on each side of the time.
+/// The most log segments that are read on each side of the requested time.
 const MAX_SEGMENTS: usize = 64;
 
-/// The writes of clients that are nearest to `time_ms`, in the order of the log, and warnings that say why some may be missing.
-/// Blocks.
+/// Returns the client writes that are nearest to `time_ms`, in log order, and warnings that say why some
+/// writes may be missing. Blocks.
 pub(super) fn around(
     catalog: &Catalog,
     cmks: &Cmks,
@@ -112,7 +113,8 @@ impl<'a> Search<'a> {
         Ok(chain.segment(name)?)
     }
 
-    /// The names of databases that no longer exist, as far as the opened chains have them.
+    /// Returns the names of databases by id, as far as the opened chains and the found writes show them. The
+    /// listing needs these names for databases that no longer exist.
     fn names(&self) -> HashMap<u64, String> {
         let mut names = HashMap::new();
         for (listed, chain) in self.chains.values() {

@@ -1,4 +1,4 @@
-//! Checks and records an order to delete backups. `leader::deletions` carries it out.
+//! Validates and records a request to delete backups. `leader::deletions` then deletes the objects.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,18 +20,19 @@ use crate::error::{Result, blocking, refuse};
 use crate::leader::{deletions, is_encrypted};
 use crate::record::{self, edit, next_id, pending_deletions, plain_chains, policy, require_store};
 
-/// How long the call waits for the store.
+/// The longest time that [`delete`] waits for the recorded deletions to end, before answering that they are
+/// pending.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Most deletions in the record, where each takes up to 500 bytes.
+/// The most deletions in the backup record. Each deletion takes up to 500 bytes there.
 const MAX_DELETIONS: usize = 32;
 
-/// What an order does, as the stores were when it was checked.
+/// The planned effect of a delete request, based on one listing of the stores.
 struct Order {
     deletions: Vec<DeletionRecord>,
-    /// The stores without it.
+    /// The catalog of the stores without the backups that are to be deleted.
     remaining: Catalog,
-    /// Whether the latest state can then no longer be restored.
+    /// Whether the latest state can no longer be restored after the deletions.
     loses_latest: bool,
     warnings: Vec<String>,
 }
@@ -61,12 +62,13 @@ pub async fn delete(
     for deletion in &order.deletions {
         backups.audit(format!("ordered the deletion of {}", deletions::describe(deletion)));
     }
-    // The client must get the answer before its own time is over.
+    // Wait for at most half of the remaining time, so that the client gets the answer before its deadline.
     drop(timeout(TIMEOUT.min(deadline.left() / 2), wait_ended(&serving, &ids)).await);
     answer(&record::read(&serving.engine)?, &ids, order.warnings)
 }
 
-/// Returns the order, and the ids of its deletions. `None` if a backup was completed meanwhile, which outdates the plan.
+/// Plans the deletion of `target`, and adds the plan to the backup record. Returns the plan and the ids of
+/// its deletions, or `None` if a backup was completed meanwhile and the caller must plan again.
 async fn plan_and_enter(
     backups: &Arc<Backups>,
     serving: &Arc<Serving>,
@@ -96,7 +98,9 @@ fn has_newer_backup(record: &BackupRecord, before: &BackupRecord) -> bool {
     record.newest.as_ref().map(|one| one.id) > before.newest.as_ref().map(|one| one.id)
 }
 
-/// Getting rid of plain text must not leave the replica set without a backup by surprise.
+/// Refuses to delete the unencrypted backups while encryption is off, or while the first encrypted backup is
+/// still to come and backups are not paused. Otherwise the operator could unexpectedly be left without any
+/// backup.
 fn check_replaced(record: &BackupRecord, is_encrypted: bool) -> Result<()> {
     if !is_encrypted {
         return Err(refuse(
@@ -112,7 +116,8 @@ fn check_replaced(record: &BackupRecord, is_encrypted: bool) -> Result<()> {
     Ok(())
 }
 
-/// Blocks.
+/// Plans the deletions for `target`, with warnings about their effects. Refuses a chain that is locked or has
+/// an unfinished deletion. Blocks.
 fn plan(record: &BackupRecord, mut catalog: Catalog, target: Target, now_ms: i64) -> Result<Order> {
     let mut deletions = Vec::new();
     let mut warnings = Vec::new();
@@ -171,6 +176,7 @@ fn plan(record: &BackupRecord, mut catalog: Catalog, target: Target, now_ms: i64
     Ok(Order { deletions, remaining: catalog, loses_latest, warnings })
 }
 
+/// Resolves `target` to the affected chains, each with the part of the chain that is to be deleted.
 fn select<'a>(
     record: &'a BackupRecord,
     catalog: &Catalog,
@@ -205,9 +211,10 @@ fn select<'a>(
     }
 }
 
-/// Until when the lock that a chain began with holds a backup of it. Of other locks, only the store knows.
+/// Returns until when the object lock that `chain` was created with protects the backup `id`; 0 if the chain
+/// has no lock. Locks that were set in any other way are known only to the store.
 pub(super) fn locked_until_ms(chain: &ChainRecord, listed: &ListedChain, id: u64) -> i64 {
-    // The only backup of a chain takes the head and the keys with it.
+    // Deleting the only backup of a chain also deletes the chain's head and keys, so their lock applies.
     let is_increment = listed.backups.len() > 1 && listed.backups.iter().any(|one| one.id == id && !one.full);
     match chain.lock() {
         ObjectLock::None => 0,
@@ -242,7 +249,9 @@ fn check_unlocked(
     Ok(())
 }
 
-/// Records an order that was planned on `before`, and returns the ids of its deletions.
+/// Adds the deletions of `order` to `record`, and returns their ids. `before` is the record that the plan was
+/// based on. Refuses if the newest backup has changed since, or if a running restore or backup may need the
+/// objects.
 fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order, now_ms: i64) -> Result<Vec<u64>> {
     if order.deletions.is_empty() {
         return Ok(Vec::new());
@@ -256,7 +265,7 @@ fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order, now_ms
     }
     let mut ids = Vec::new();
     for deletion in &order.deletions {
-        // An increment refers to the backup before it.
+        // A running incremental backup refers to the previous backup of its chain, which must not disappear.
         if let Some(job) = record.job.as_ref().filter(|job| !job.test && job.chain == deletion.chain) {
             return Err(refuse(format!("backup {} is running: retry when it is done", job.id)));
         }
@@ -276,7 +285,7 @@ fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order, now_ms
     }
     if order.deletions.iter().any(|deletion| deletion.newest.is_some()) {
         record.newest = order.remaining.infos().pop();
-        // It would take the deletion for damage.
+        // Cancel a running restore test, which would report the deleted backup as damaged.
         record.job.take_if(|job| job.test);
     }
     if order.loses_latest {
@@ -335,7 +344,8 @@ mod tests {
 
     use super::*;
 
-    /// An open chain with the newest backup, and the order to delete it.
+    /// Returns a record whose only chain is open and has the newest backup, and a plan that deletes that
+    /// chain.
     fn newest_goes() -> (BackupRecord, Order) {
         let newest = Some(BackupInfo { id: 8, chain: "7".to_owned(), ..BackupInfo::default() });
         let open = Some(OpenChain { backups: 1, last_backup: 8, ..OpenChain::default() });

@@ -184,8 +184,8 @@ async fn rewrap_tenants(backups: &Arc<Backups>, serving: &Serving, key: &str) ->
 
 /// Wraps the key of a closed chain with the customer key `to`. Returns a warning if the former wrap could not be deleted.
 ///
-/// The record of backups names the new key before the store has the new wrap, and the old key until then. So the chain opens
-/// after a failure at any step.
+/// The backup record names the new key before the store has the new wrap, and keeps naming the old key until
+/// then. So the chain can still be decrypted after a failure at any step.
 async fn rewrap_chain(
     backups: &Arc<Backups>,
     serving: &Serving,
@@ -295,8 +295,8 @@ pub async fn shred(
     .await
 }
 
-/// Unwraps the keys of all chains in `record`, in their order. Fails unless every chain opens, because a database is shredded
-/// either in all chains or in none.
+/// Unwraps the keys of all chains in `record`, in the record's order. Fails unless every chain can be
+/// decrypted, because a skipped chain would keep the shredded database readable.
 fn open_all<'a>(
     backups: &Backups,
     record: &BackupRecord,

@@ -26,10 +26,10 @@ use crate::scratch::ScratchHost;
 use crate::staging::{ENTRY_LIMIT, PieceSender, Staged, Staging};
 use crate::worker::in_background;
 
-/// How many restores the record of the backups remembers.
-const REMEMBERED: usize = 8;
+/// How many restores the backup record keeps, including the running restore.
+const MAX_RECORDED_RESTORES: usize = 8;
 
-/// Stands for the name of a tenant's collection in that record.
+/// The placeholder that the backup record stores instead of the name of a tenant's collection.
 const HIDDEN_NAME: &str = "(hidden)";
 
 const WITHOUT_EXPIRY: &str = "TTL indexes were restored without expireAfterSeconds: set it with collMod";
@@ -71,7 +71,7 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
         let id = next_id(record, serving.now_ms());
         let request = Some(recorded_request(&serving, &request));
         let job = RestoreJob { id, request, started_ms: serving.now_ms(), ..RestoreJob::default() };
-        record.restores.drain(..record.restores.len().saturating_sub(REMEMBERED - 1));
+        record.restores.drain(..record.restores.len().saturating_sub(MAX_RECORDED_RESTORES - 1));
         record.restores.push(RestoreRecord { job: Some(job.clone()), term });
         Ok(job)
     };
@@ -83,7 +83,8 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
     Ok(answer)
 }
 
-/// The request without the names of a tenant's collections, because the record can be read without the tenant's key.
+/// Returns `request` as the backup record stores it. The names of a tenant's collections are hidden, because
+/// the record can be read without the tenant's key.
 fn recorded_request(serving: &Serving, request: &StartRestoreRequest) -> StartRestoreRequest {
     let mut recorded = request.clone();
     let is_of_tenant = |database: &str| serving.engine.tenants().of_name(database).is_some();

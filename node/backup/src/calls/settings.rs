@@ -1,4 +1,5 @@
-//! Changes of the store and the policy, and jobs on demand.
+//! The calls that change the backup store and the backup policy, and that start a backup or a restore test on
+//! demand.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,20 +26,20 @@ use crate::policy::{HOUR_MS, Policy, check_keep, millis};
 use crate::record::{self, edit, next_id, open_chains, plain_chains, policy, require_store};
 use crate::{ledger, peers};
 
-/// Most stores with backups at a time.
+/// The most stores that the backup record can name at a time, including the current store.
 const MAX_STORES: usize = 4;
 
-/// Longest description of a backup, in bytes.
+/// The maximum length of a backup's description, in bytes.
 const MAX_DESCRIPTION: usize = 256;
 
-/// How long the rest of the log may take to reach a store that is left.
+/// How long [`set`] waits for the remaining log to be shipped before it sets a store or pauses backups.
 const LAST_SHIPMENT: Duration = Duration::from_secs(5);
 
 pub(super) fn invalid(message: impl Into<String>) -> BackupError {
     ServiceError::from(Refusal::argument(message)).into()
 }
 
-/// Changes the settings.
+/// Changes the backup store or the backup policy, or forgets a former store.
 ///
 /// # Errors
 /// This member does not lead, a setting is invalid, or a member can't use the store. Nothing is changed then.
@@ -88,13 +89,15 @@ pub async fn set(
     }
     let change = |record: &mut BackupRecord| {
         if record.stores.is_empty() {
-            // Soon, so that a store that can't restore is noticed on the first day.
+            // Schedule the first restore test soon, so that backups that can't be restored are noticed on the
+            // first day.
             record.next_test_ms = serving.now_ms() + HOUR_MS;
         }
         let needed_ms = |policy: Policy| policy.every_ms + policy.keep_ms.max(policy.window_ms);
         if schedule::store_lock(record) != ObjectLock::None && needed_ms(changed) > needed_ms(policy(record))
         {
-            // The locks of a chain end at dates that were fixed when it began.
+            // A chain's object locks end at dates that were fixed when the chain began. Start a new chain, or
+            // later backups would be unlocked before their longer retention ends.
             record.chains.iter_mut().for_each(schedule::end_increments);
         }
         record.policy = Some(changed.into());
@@ -105,7 +108,8 @@ pub async fn set(
     };
     let (record, ()) = edit(&serving, change).await?;
     if forgotten.is_some() {
-        // This dates the store's departure before any later tenant. After a failure, the leader's next round does it.
+        // Record the store's departure in the ledger now, so that the store doesn't count as a holder of
+        // tenants that are created later. If this update fails, the leader's next round retries.
         drop(ledger::update(backups, &serving).await);
     }
     if plain_chains(&record).count() < plain_chains(&before).count() && forgotten.is_some() {
@@ -114,7 +118,7 @@ pub async fn set(
                 .to_owned(),
         );
     }
-    // Those of the last look may be of other credentials.
+    // Leave out the status warnings: the last scan of the store may have used other credentials.
     let status = BackupStatus { warnings: Vec::new(), ..status(backups, &serving, record)? };
     backups.audit(format!(
         "stored in {} with {changed:?}",
@@ -125,7 +129,8 @@ pub async fn set(
     Ok(SetBackupsResponse { status: Some(status), warnings })
 }
 
-/// What a change of the lock does not do.
+/// Returns a warning if `store` changes the object lock mode while chains exist. The warning says which
+/// backups the new mode applies to.
 fn lock_warning(before: &BackupRecord, store: &BackupStore) -> Option<String> {
     let old = schedule::store_lock(before);
     if before.chains.is_empty() || old == store.lock() {
@@ -145,7 +150,8 @@ fn lock_warning(before: &BackupRecord, store: &BackupStore) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// A store with its URL in one spelling, and with its Region.
+/// Normalizes the URL of `store`, and fills in a missing Region for a bucket. Refuses a directory inside this
+/// member's data directory.
 fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Result<BackupStore> {
     let location = Location::parse(&store.url)?;
     store.url = location.to_string();
@@ -165,7 +171,9 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
     Ok(store)
 }
 
-/// Has every member read what this one has written to the store, and write to it. Returns warnings.
+/// Tests that all members reach the same store at `location`: the leader writes a probe object, and every
+/// member reads the probe and writes its own. With `expire`, members must also be able to delete. Returns
+/// warnings.
 async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: bool) -> Result<Vec<String>> {
     let member = &backups.member;
     let store = backups.new_store(location)?;
@@ -193,13 +201,15 @@ async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: 
                 answer.delete_problem
             )),
             Ok(_) => {}
-            // Backups must be possible while a member is down.
+            // An unreachable member causes only a warning, so that backups can be set up while a member is
+            // down.
             Err(error) => warnings.push(format!("member {id} did not test the store: {error}")),
         }
     }
     let asked = store.clone();
     warnings.extend(blocking(move || Ok(asked.permission_warning()?)).await.ok().flatten());
-    // Locked probes stay until the next test.
+    // Delete the probe objects. A probe under an object lock stays until a later test of the store deletes
+    // it.
     let clean = move || {
         store.list(&folder)?.iter().for_each(|one| drop(store.delete(&format!("{folder}{}", one.name))));
         Ok(())
@@ -212,7 +222,8 @@ async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: 
     }
 }
 
-/// Makes `location` the current store. One that is known keeps its chains, whatever its credentials are now.
+/// Makes `location` the current store. A store with a known URL and endpoint keeps its id and its chains,
+/// even if its credentials have changed.
 fn enter(record: &mut BackupRecord, location: &BackupStore) -> Result<()> {
     let is_same = |known: &BackupStore| (&known.url, &known.endpoint) == (&location.url, &location.endpoint);
     let known = record.stores.extract_if(.., |store| store.location.as_ref().is_some_and(is_same)).next();
@@ -228,6 +239,8 @@ fn enter(record: &mut BackupRecord, location: &BackupStore) -> Result<()> {
     Ok(())
 }
 
+/// Removes the former store at `url` from `record`, with its chains and deletions. Deletes no object in the
+/// store.
 fn forget(record: &mut BackupRecord, url: &str) -> Result<()> {
     let former = record.stores.split_last().map_or(&[][..], |(_, former)| former);
     let found = former.iter().find(|store| store.location.as_ref().is_some_and(|store| store.url == url));
@@ -240,10 +253,10 @@ fn forget(record: &mut BackupRecord, url: &str) -> Result<()> {
     Ok(())
 }
 
-/// Orders a backup. It takes the place of a running test.
+/// Starts a backup on demand. The backup replaces a running restore test.
 ///
 /// # Errors
-/// This member does not lead, backups are off, or one is running.
+/// This member does not lead, the request is invalid, backups are off, or another backup is running.
 pub async fn start_backup(backups: &Backups, request: StartBackupRequest) -> Result<BackupJob> {
     check_keep(millis(request.keep_seconds)).map_err(invalid)?;
     if request.description.len() > MAX_DESCRIPTION || request.description.contains(char::is_control) {
@@ -255,7 +268,8 @@ pub async fn start_backup(backups: &Backups, request: StartBackupRequest) -> Res
         let usual_ms = policy(record).keep_ms;
         let keep_ms = if request.keep_seconds == 0 { usual_ms } else { millis(request.keep_seconds) };
         Ok(JobRecord {
-            // An increment would keep all backups before it for as long.
+            // A backup with a longer retention must be full. An incremental backup would keep all earlier
+            // backups of its chain alive for just as long.
             full: request.full || keep_ms > usual_ms,
             on_demand: true,
             kept_until_ms: backups.commands.member.now_ms() + keep_ms,
@@ -266,15 +280,16 @@ pub async fn start_backup(backups: &Backups, request: StartBackupRequest) -> Res
     .await
 }
 
-/// Orders a test of the newest backup.
+/// Starts a restore test of the newest backup.
 ///
 /// # Errors
-/// As [`start_backup`], or there is no backup.
+/// This member does not lead, backups are off, or a backup is running.
 pub async fn start_test(backups: &Backups) -> Result<BackupJob> {
     backups.leading.look_for_hidden.notify_one();
     order(backups, |_| Ok(JobRecord { test: true, ..JobRecord::default() })).await
 }
 
+/// Records the job that `job` builds as the current job, under a new id. Refuses while a backup is running.
 async fn order(backups: &Backups, job: impl Fn(&BackupRecord) -> Result<JobRecord>) -> Result<BackupJob> {
     let change = |record: &mut BackupRecord| {
         require_running(record)?;

@@ -32,13 +32,14 @@ pub(super) struct OpenedChain {
     dropped: OnceCell<Result<Vec<DroppedDatabase>, ArchiveError>>,
 }
 
-/// What holds for all chains of one place.
+/// Opens the chains of one place of the ledger, with the settings that all of these chains share.
 pub(super) struct ChainOpener {
     /// The customer keys that may decrypt the chains.
     pub(super) cmks: Cmks,
     /// The store's object lock.
     pub(super) lock: ObjectLock,
-    /// As in [`OpenedChain`].
+    /// The first log index that a predecessor doesn't share with this replica set; `u64::MAX` for this
+    /// replica set's own chains.
     pub(super) fork_index: u64,
     pub(super) now_ms: i64,
 }
@@ -232,7 +233,7 @@ impl OpenedChain {
         self.wraps.get(&tenant.id).map_or(&[], Vec::as_slice)
     }
 
-    /// The obstacle that the store's object lock is, while the lock keeps this chain's keys from being deleted.
+    /// Returns an obstacle while the store's object lock keeps this chain's keys from being deleted.
     fn lock(&self) -> Option<Obstacle> {
         let locked_until_ms = self.chain.head().first_until_ms;
         (self.record.lock() != ObjectLock::None && locked_until_ms > self.opened_ms).then(|| Obstacle {

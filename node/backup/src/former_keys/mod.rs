@@ -35,7 +35,8 @@ const SHIPPING_LIMIT: Duration = Duration::from_secs(2);
 pub struct Obstacle {
     /// The reason, for the operator.
     pub problem: String,
-    /// The keys stay until this time; 0: they may go with the next try.
+    /// The time until which the former keys can't be deleted, in milliseconds since 1970; 0 if the next
+    /// attempt may succeed.
     pub locked_until_ms: i64,
 }
 
@@ -43,12 +44,13 @@ pub struct Obstacle {
 pub type Outcomes = HashMap<u64, Vec<(String, Option<Obstacle>)>>;
 
 impl Obstacle {
-    /// An obstacle that may be gone at the next try.
+    /// Creates an obstacle without a lock time, so the next attempt may succeed.
     pub fn of(problem: impl ToString) -> Self {
         Self { problem: short(&problem.to_string()), locked_until_ms: 0 }
     }
 
-    /// Sums up several obstacles: names a problem that somebody can remove if there is one, and the end of the longest lock.
+    /// Merges `obstacles` into a single obstacle with the end of the longest lock. The reported problem is
+    /// preferably not a lock, because an operator can act on other problems.
     pub fn worst(obstacles: impl IntoIterator<Item = Self>) -> Option<Self> {
         let obstacles = Vec::from_iter(obstacles);
         let locked_until_ms = obstacles.iter().map(|obstacle| obstacle.locked_until_ms).max()?;
@@ -59,7 +61,7 @@ impl Obstacle {
     }
 }
 
-/// The last id that a backup or a chain has got.
+/// Returns the last id that was allocated in the backup record. No existing backup or chain has a higher id.
 ///
 /// # Errors
 /// The record of the backups is unreadable.
@@ -67,7 +69,7 @@ pub fn last_backup_id(serving: &Serving) -> Result<u64> {
     Ok(record::read(&serving.engine)?.last_id)
 }
 
-/// When the oldest chain of backups began, if there is one.
+/// Returns when the oldest recorded chain of backups began; `None` if there is no chain.
 ///
 /// # Errors
 /// The record of the backups is unreadable.
@@ -108,7 +110,8 @@ pub async fn sweep_stores_in_use(
         })
         .await?;
     }
-    // No chain is deleted or rewrapped during the turn, which stays with the thread if the term ends.
+    // The lock on the stores keeps chains from being deleted or rewrapped during the sweep. The blocking
+    // thread owns the guard, because that thread keeps running if the term ends.
     let turn = backups.leading.turn.clone().lock_owned().await;
     let record = record::latest(serving).await?;
     let backups = backups.clone();
@@ -121,7 +124,8 @@ pub async fn sweep_stores_in_use(
     .await
 }
 
-/// As [`sweep_stores_in_use`], for one store that the replica set has forgotten, or that has the backups of a predecessor.
+/// Does the next cleanup step for `tenants` in one store that the replica set has forgotten, or that has the
+/// backups of a predecessor. [`sweep_stores_in_use`] describes the step.
 ///
 /// # Errors
 /// This member doesn't lead.

@@ -15,7 +15,7 @@ use crate::backups::Backups;
 use crate::error::{Result, refuse};
 use crate::ledger::{Ledger, store_place_id};
 
-/// The chains of one place by their ids. A chain that can't be opened has the reason instead.
+/// The chains of one place, each with its id. A chain that can't be opened has an error instead.
 type Chains = Vec<(u64, Result<OpenedChain>)>;
 
 /// The opened chains of some places, which all have backups of the same replica set.
@@ -24,7 +24,8 @@ pub(super) struct Sweep<'a> {
     /// The engine of the running replica set.
     live: &'a Engine,
     record: &'a BackupRecord,
-    /// By the ids of the places. A store that can't be read has the reason instead of its chains.
+    /// The chains of each place, with the place's id. A store that can't be read has an error instead of
+    /// chains.
     places: Vec<(String, Result<Chains>)>,
 }
 
@@ -152,7 +153,8 @@ impl<'a> Sweep<'a> {
         tenants.iter().map(outcome).collect()
     }
 
-    /// Does one tenant's step in the `chains` of one place. `note` is present if the tenant is erased. Returns what is in the way.
+    /// Does one tenant's cleanup step in the `chains` of one place. `note` is present if the tenant is
+    /// erased. Returns the obstacle that keeps the step from completing, if any.
     fn clean(
         &self,
         chains: &Chains,

@@ -1,4 +1,5 @@
-//! The alerts and the metric that follow from the record and from the leader's problems.
+//! Derives the backup alerts, and the metric of the newest backup's time, from the backup record and from the
+//! failures of the leader's tasks.
 
 use std::time::Duration;
 
@@ -13,12 +14,15 @@ use crate::backups::{Backups, lock};
 use crate::error::Result;
 use crate::record::{plain_chains, policy};
 
-/// Intervals of shipping after which a failure is an alert: a minute by default.
+/// How many shipping intervals a leader task may keep failing before an alert is raised: a minute by default.
 const TOLERATED_INTERVALS: u32 = 6;
 
-/// The same for a full backup that waits for KMS while increments go on.
+/// How long the start of a new chain may keep failing before an alert is raised, for example while KMS is
+/// down. The timeout is long because incremental backups continue in the old chain meanwhile.
 const CHAIN_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
 
+/// Raises or clears the alerts about delayed, damaged and unencrypted backups, gaps in the log, and an
+/// unaccepted restore.
 pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord) -> Result<()> {
     let alerts = &backups.keys.alerts;
     let delayed = lock(&backups.leading.problems).iter().find_map(|(task, (since, text))| {
@@ -53,7 +57,7 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
         Some(record.damage.clone()).filter(|what| !what.is_empty()).or(untested),
     );
 
-    let plain = is_encrypted(serving)?.then(|| plain_text(record)).flatten();
+    let plain = is_encrypted(serving)?.then(|| unencrypted_alert(record)).flatten();
     alerts.set_of_set(AlertKind::BackupUnencrypted, plain);
 
     let restored = serving.engine.system().unaccepted_restore()?;
@@ -66,7 +70,8 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
     Ok(())
 }
 
-fn plain_text(record: &BackupRecord) -> Option<String> {
+/// Returns the text of the alert about unencrypted chains; `None` if all chains are encrypted.
+fn unencrypted_alert(record: &BackupRecord) -> Option<String> {
     let until_ms = plain_chains(record).map(|chain| chain.kept_until_ms).max()?;
     let stores =
         record.stores.iter().filter(|store| plain_chains(record).any(|chain| chain.store == store.id));

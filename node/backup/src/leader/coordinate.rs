@@ -1,5 +1,5 @@
-//! Orders jobs, gives them a chain and a member, and records their outcomes. Also reports to all members how far the
-//! log is shipped.
+//! Coordinates backup jobs and restore tests on the leader: creates each job when due, assigns a chain and a
+//! member, and records the outcome. Also notifies all members how far the log is shipped.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -24,40 +24,47 @@ use crate::peers;
 use crate::policy::MAX_CHAINS;
 use crate::record::{self, edit, next_id};
 
-/// The time between two steps while a job runs, and otherwise.
-const BUSY: Duration = Duration::from_millis(200);
-const IDLE: Duration = Duration::from_secs(1);
+/// The time between two steps of the coordinator while a job is running.
+const BUSY_INTERVAL: Duration = Duration::from_millis(200);
+/// The time between two steps of the coordinator while there is no job, or the job waits for a retry.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A worker that doesn't answer for this long loses its job.
-const SILENCE: Duration = Duration::from_secs(10);
+/// How long the assigned member may fail to report on its job before the attempt counts as failed.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause after a failed attempt doubles up to this.
-const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The upper limit of the backoff after a failed attempt. The backoff doubles with each failure.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// Attempts of a test. A backup is attempted until it succeeds.
+/// The most attempts of a restore test. A backup has no such limit, and is retried until it succeeds.
 const TEST_ATTEMPTS: u32 = 3;
 
 struct Coordinator<'a> {
     backups: &'a Arc<Backups>,
     serving: &'a Arc<Serving>,
     term: u64,
-    /// When the worker last answered.
-    heard: Instant,
-    /// No attempt starts before this time, and the pause that led to it.
-    resumes: (Instant, Duration),
-    /// The member whose attempt failed last: another one gets the next.
+    /// When the assigned member last reported on the job, or when the job was assigned.
+    last_report: Instant,
+    /// The earliest start of the next attempt, and the backoff from which that time was computed.
+    next_attempt: (Instant, Duration),
+    /// The id of the member whose attempt failed last. The next attempt prefers any other member.
     failed: u64,
 }
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> Infallible {
     let now = Instant::now();
-    let mut coordinator =
-        Coordinator { backups, serving, term, heard: now, resumes: (now, Duration::ZERO), failed: 0 };
+    let mut coordinator = Coordinator {
+        backups,
+        serving,
+        term,
+        last_report: now,
+        next_attempt: (now, Duration::ZERO),
+        failed: 0,
+    };
     let mut changes = serving.engine.system().changes();
     loop {
         changes.mark_unchanged();
         let pause = coordinator.step().await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "can't coordinate backups now");
+            tracing::debug!(%error, "failed to coordinate backup jobs; will retry");
             RETRY
         });
         drop(timeout(pause, changes.changed()).await);
@@ -65,7 +72,8 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u6
 }
 
 impl Coordinator<'_> {
-    /// Returns when to look again, unless a record changes.
+    /// Updates the alerts and the schedule, and advances the current job by one step. Returns how long to
+    /// wait before the next step, unless a system record changes earlier.
     async fn step(&mut self) -> Result<Duration> {
         let mut record = record::read(&self.serving.engine)?;
         alerts::raise(self.backups, self.serving, &record)?;
@@ -87,22 +95,23 @@ impl Coordinator<'_> {
         let reports = self.ask_members().await;
         let Some(job) = record.job.clone() else {
             self.backups.leading.note(Task::Job, None);
-            self.resumes.1 = Duration::ZERO;
-            return Ok(IDLE);
+            self.next_attempt.1 = Duration::ZERO;
+            return Ok(IDLE_INTERVAL);
         };
         if job.member_id != 0 {
             self.watch(&job, reports.get(&job.member_id)).await?;
-        } else if Instant::now() < self.resumes.0 {
-            return Ok(IDLE);
+        } else if Instant::now() < self.next_attempt.0 {
+            return Ok(IDLE_INTERVAL);
         } else if job.chain == 0 && !job.test {
             self.begin_chain(record, &job, cmk, &arn).await?;
         } else {
-            self.appoint(&job, &reports).await?;
+            self.assign_member(&job, &reports).await?;
         }
-        Ok(BUSY)
+        Ok(BUSY_INTERVAL)
     }
 
-    /// A restore ends with its leader's term; the next one drops its temporary collections.
+    /// Marks the unfinished restores of earlier terms as failed. A restore can't outlive its leader's term,
+    /// because the next leader drops the restore's temporary collections.
     fn end_restores(&self, record: &mut BackupRecord) {
         let earlier = record.restores.iter_mut().filter(|restore| restore.term < self.term);
         for job in earlier.filter_map(|restore| restore.job.as_mut()).filter(|job| job.finished_ms == 0) {
@@ -111,6 +120,8 @@ impl Coordinator<'_> {
         }
     }
 
+    /// Notifies all members of the shipped log index, and returns the job reports of the members that answer,
+    /// by member id.
     async fn ask_members(&self) -> BTreeMap<u64, ReportBackupResponse> {
         let member = &self.backups.member;
         let shipped = self.backups.leading.shipped.borrow().index;
@@ -119,7 +130,8 @@ impl Coordinator<'_> {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Changes the record if it still has this attempt of the job.
+    /// Applies `change` to the backup record, unless the record's job differs from `job` by now. Returns
+    /// whether `change` was applied.
     async fn edit_job(&self, job: &JobRecord, change: impl Fn(&mut BackupRecord)) -> Result<bool> {
         let edited = edit(self.serving, |record| {
             Ok((record.job.as_ref() == Some(job)).then(|| change(record)).is_some())
@@ -127,6 +139,8 @@ impl Coordinator<'_> {
         Ok(edited.await?.1)
     }
 
+    /// Creates a chain for `job` in the current store, under the customer key `cmk`, and adds the chain to
+    /// the backup record.
     async fn begin_chain(
         &mut self,
         mut record: BackupRecord,
@@ -136,7 +150,7 @@ impl Coordinator<'_> {
     ) -> Result<()> {
         let now_ms = self.serving.now_ms();
         let backups = self.backups.clone();
-        let can_go_on = !job.on_demand && job.full && schedule::current(&record, arn).is_some();
+        let can_fall_back = !job.on_demand && job.full && schedule::current(&record, arn).is_some();
         let store = record.stores.last().map_or(0, |store| store.id);
         let mut chain = ChainRecord {
             id: next_id(&mut record, now_ms),
@@ -160,9 +174,10 @@ impl Coordinator<'_> {
         });
         let created = match created.await {
             Ok(created) => created,
-            // Without KMS, the old chain goes on.
+            // If KMS fails or the limit on chains is reached, a scheduled full backup becomes an incremental
+            // backup in the current chain, so that backups don't stop.
             Err(error @ (BackupError::Archive(ArchiveError::Kms { .. }) | BackupError::Service(_)))
-                if can_go_on =>
+                if can_fall_back =>
             {
                 self.backups.leading.note(Task::Chain, Some(format!("can't start a full backup: {error}")));
                 return self
@@ -196,8 +211,9 @@ impl Coordinator<'_> {
         Ok(())
     }
 
-    /// Chooses the most up-to-date follower, or else the leader.
-    async fn appoint(
+    /// Assigns the next attempt of `job` to a member that has answered. Avoids first the member that failed
+    /// last, and then the leader. Among the rest, chooses the member with the highest applied index.
+    async fn assign_member(
         &mut self,
         job: &JobRecord,
         reports: &BTreeMap<u64, ReportBackupResponse>,
@@ -207,19 +223,21 @@ impl Coordinator<'_> {
             .iter()
             .max_by_key(|(id, report)| (**id != self.failed, **id != own, report.applied_index));
         let Some((&member_id, _)) = best else { return Ok(()) };
-        self.heard = Instant::now();
+        self.last_report = Instant::now();
         let next = JobRecord { member_id, attempt: job.attempt + 1, ..job.clone() };
         self.edit_job(job, |record| record.job = Some(next.clone())).await.map(drop)
     }
 
+    /// Processes the assigned member's `report` on `job`, and records the outcome once the attempt has ended
+    /// or timed out.
     async fn watch(&mut self, job: &JobRecord, report: Option<&ReportBackupResponse>) -> Result<()> {
         let report = report.filter(|report| (report.job, report.attempt) == (job.id, job.attempt));
         if let Some(report) = report {
-            self.heard = Instant::now();
+            self.last_report = Instant::now();
             *lock(&self.backups.leading.read_bytes) = report.read_bytes;
         }
-        let silent =
-            (self.heard.elapsed() > SILENCE).then(|| Outcome::Failed("it doesn't answer".to_owned()));
+        let silent = (self.last_report.elapsed() > REPORT_TIMEOUT)
+            .then(|| Outcome::Failed("it doesn't answer".to_owned()));
         let Some(outcome) = report.map_or(silent, |report| report.outcome.clone()) else { return Ok(()) };
         let now_ms = self.serving.now_ms();
         let applied = self.serving.engine.databases().applied_index();
@@ -272,9 +290,10 @@ impl Coordinator<'_> {
         Ok(())
     }
 
+    /// Reports `problem` as the job's failure, and doubles the backoff before the next attempt.
     fn pause(&mut self, problem: String) {
         self.backups.leading.note(Task::Job, Some(problem));
-        let pause = (self.resumes.1 * 2).clamp(RETRY, MAX_PAUSE);
-        self.resumes = (Instant::now() + pause, pause);
+        let pause = (self.next_attempt.1 * 2).clamp(RETRY, MAX_BACKOFF);
+        self.next_attempt = (Instant::now() + pause, pause);
     }
 }

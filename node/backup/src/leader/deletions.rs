@@ -1,6 +1,6 @@
-//! Carries out the deletions in the record, also those that an earlier leader began.
+//! Carries out the deletions in the backup record, including deletions that an earlier leader began.
 //!
-//! Invariant: a chain stays in the record until the store lists nothing of it.
+//! Invariant: a chain stays in the backup record until the store lists none of the chain's objects.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,10 +16,12 @@ use crate::backups::Backups;
 use crate::error::{Result, blocking, refuse};
 use crate::record::{self, drop_empty_stores, edit, pending_deletions, short};
 
-/// Intervals of shipping between two tries, and between two sweeps: 30 seconds by default.
+/// The number of shipping intervals between two attempts at a deletion, and between two sweeps of a deleted
+/// chain's folder: 30 seconds by default.
 const PERIOD: u32 = 3;
 
-/// How long the folder of a deleted chain is swept: a write that was under way, with its retries, can still arrive.
+/// How long a deletion stays in the backup record after its end. A deleted chain's folder is swept during
+/// this time, because a write that was in flight, or its retry, can still create an object there.
 const SWEEPING_MS: i64 = 15 * 60 * 1000;
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
@@ -49,7 +51,7 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
     }
 }
 
-/// Such as `backup 5 of chain 4`.
+/// Describes what `deletion` deletes, for messages and the audit log. An example is `backup 5 of chain 4`.
 pub(crate) fn describe(deletion: &DeletionRecord) -> String {
     let ids = deletion.backups.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     match (deletion.whole, deletion.chain) {
@@ -59,6 +61,8 @@ pub(crate) fn describe(deletion: &DeletionRecord) -> String {
     }
 }
 
+/// Advances one deletion: deletes its objects, records its end, or removes it from the backup record after
+/// [`SWEEPING_MS`].
 async fn step(
     backups: &Arc<Backups>,
     serving: &Serving,
@@ -73,7 +77,8 @@ async fn step(
         let record = record.clone();
         let deletion = deletion.clone();
         match blocking(move || carry_out(&backups, &record, deletion)).await {
-            // An outage of the store has its own alert.
+            // Ignore a failed sweep after the deletion has ended, because an outage of the store has its own
+            // alert.
             Err(_) if has_ended => return Ok(()),
             outcome => refusal = outcome?,
         }
@@ -98,7 +103,8 @@ async fn step(
     Ok(())
 }
 
-/// Returns why the store refuses, if it does before any backup is lost. Blocks.
+/// Deletes the objects of the `ordered` deletion. Returns the store's reason if the store refuses before any
+/// backup is lost, in which case the deletion can still be undone. Blocks.
 fn carry_out(backups: &Backups, record: &BackupRecord, ordered: DeletionRecord) -> Result<Option<String>> {
     let cluster = backups.member.identity().cluster_id.clone();
     let place = ChainPlace { store: backups.store(record, ordered.store)?, cluster, id: ordered.chain };
@@ -117,7 +123,8 @@ fn carry_out(backups: &Backups, record: &BackupRecord, ordered: DeletionRecord) 
     Ok(None)
 }
 
-/// Records that a deletion is done, or undoes its order. False if it has already ended.
+/// Records that the deletion `id` is complete, or undoes the deletion if there is a `refusal` from the store.
+/// Returns false if the record has no such pending deletion.
 fn end(record: &mut BackupRecord, id: u64, refusal: Option<&str>, now_ms: i64) -> bool {
     let found = record.deletions.iter_mut().find(|one| one.id == id && one.ended_ms == 0);
     let Some(deletion) = found else { return false };
@@ -134,7 +141,8 @@ fn end(record: &mut BackupRecord, id: u64, refusal: Option<&str>, now_ms: i64) -
         record.chains.retain(|chain| chain.id != chain_id);
         drop_empty_stores(record);
     } else if record.newest.as_ref().map(id_of) == Some(newest_left) {
-        // Otherwise a backup was stored since the order, which may be kept for longer.
+        // Shorten the chain's retention only if no backup was stored since the deletion was requested. A
+        // newer backup may have to be kept for longer.
         let own = record.chains.iter_mut().filter(|chain| chain.id == chain_id);
         own.for_each(|chain| chain.kept_until_ms = kept_until_ms);
     }

@@ -1,5 +1,6 @@
-//! Looks for objects that somebody has deleted or overwritten in a bucket with versions: everywhere once an hour, and
-//! each minute among those that a restore of the latest state depends on first.
+//! Detects *hidden* objects: backup objects that somebody has deleted or overwritten in a versioned bucket. A
+//! full scan covers all chains once an hour. A quick scan covers, each minute, the objects that a restore of
+//! the latest state depends on first.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,21 +16,21 @@ use crate::backups::{Backups, lock};
 use crate::error::{Result, blocking};
 use crate::record::{self, open_chains};
 
-/// Intervals of shipping between two quick looks: a minute by default.
-const QUICK: u32 = 6;
+/// The number of shipping intervals between two quick scans: a minute by default.
+const QUICK_SCAN_INTERVALS: u32 = 6;
 
-/// The time between two complete ones, which list every object.
-const COMPLETE: Duration = Duration::from_secs(3600);
+/// The time between two full scans, which list every object.
+const FULL_SCAN_PERIOD: Duration = Duration::from_secs(3600);
 
-/// What the last complete look has found.
+/// The result of the last full scan for hidden objects.
 #[derive(Clone, Default)]
 pub(crate) struct Hidden {
-    /// False before the first one.
+    /// Whether this leader has completed a full scan.
     pub(crate) is_known: bool,
     pub(crate) problem: Option<String>,
-    /// Of stores in which it can't see everything.
+    /// Warnings about stores whose permissions keep the scan from seeing everything.
     pub(crate) warnings: Vec<String>,
-    /// One hidden object, with its store.
+    /// The store id and the name of one hidden object. Quick scans check whether this object is still hidden.
     example: Option<(u32, String)>,
 }
 
@@ -41,14 +42,14 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
         let record = record::read(&serving.engine).unwrap_or_default();
         let shared = backups.clone();
         let last_segment = leading.shipped.borrow().last_segment;
-        let is_due = completed.is_none_or(|at| at.elapsed() > COMPLETE);
+        let is_due = completed.is_none_or(|at| at.elapsed() > FULL_SCAN_PERIOD);
         let from = from_index.unwrap_or(last_segment);
-        let look = move || match is_due || has_changed(&shared, &record, from)? {
-            true => look(&shared, &record).map(Some),
+        let scan = move || match is_due || has_changed(&shared, &record, from)? {
+            true => full_scan(&shared, &record).map(Some),
             false => Ok(None),
         };
-        // An outage of the store has its own alert.
-        if let Ok(found) = blocking(look).await {
+        // A failed scan is ignored, because an outage of the store has its own alert.
+        if let Ok(found) = blocking(scan).await {
             from_index = Some(last_segment).filter(|index| *index != 0);
             if let Some(found) = found {
                 (*lock(&leading.hidden), completed) = (found, Some(Instant::now()));
@@ -56,13 +57,17 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
         }
         let problem = lock(&leading.hidden).problem.clone();
         backups.keys.alerts.set_of_set(AlertKind::BackupHidden, problem);
-        if timeout(backups.limits.ship_interval * QUICK, leading.look_for_hidden.notified()).await.is_ok() {
+        if timeout(backups.limits.ship_interval * QUICK_SCAN_INTERVALS, leading.look_for_hidden.notified())
+            .await
+            .is_ok()
+        {
             completed = None;
         }
     }
 }
 
-/// Whether a quick look contradicts the last complete one. `from_index`: where the newest segment began at the last look.
+/// Runs a quick scan, and returns whether the result contradicts the last full scan. `from_index` is the
+/// first log index of the segment that was the newest at the previous scan. Blocks.
 fn has_changed(backups: &Backups, record: &BackupRecord, from_index: u64) -> Result<bool> {
     let known = lock(&backups.leading.hidden).clone();
     if !known.warnings.is_empty() && warnings(backups, record) != known.warnings {
@@ -82,7 +87,8 @@ fn has_changed(backups: &Backups, record: &BackupRecord, from_index: u64) -> Res
     Ok(false)
 }
 
-fn look(backups: &Backups, record: &BackupRecord) -> Result<Hidden> {
+/// Runs a full scan of all recorded chains for hidden objects. Blocks.
+fn full_scan(backups: &Backups, record: &BackupRecord) -> Result<Hidden> {
     let warnings = warnings(backups, record);
     let mut names = Vec::new();
     let mut example = None;
@@ -90,7 +96,7 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Hidden> {
         for chain in record.chains.iter().rev().filter(|chain| chain.store == store.id) {
             match backups.place(record, chain)?.hidden() {
                 Ok(hidden) => names.extend(hidden),
-                // A former store that is gone must not keep the current one from being watched.
+                // A former store that is gone must not keep the current store from being scanned.
                 Err(_) if record.stores.last() != Some(store) => break,
                 Err(error) => return Err(error.into()),
             }

@@ -1,4 +1,5 @@
-//! The leader's part: tasks that end with its term.
+//! The backup tasks that run only on the leader, and the state that these tasks share. The tasks end with the
+//! leader's term.
 
 mod alerts;
 mod coordinate;
@@ -28,56 +29,62 @@ use tokio::time::timeout_at;
 use crate::backups::{Backups, lock};
 use crate::error::{Result, refuse};
 
-/// On a leader: the age of the oldest write that may not be in the store.
+/// The leader's gauge for the age of the oldest write that may not be in the backup store yet.
 pub const BACKUP_LAG: &str = "coffer_backup_lag_seconds";
 
-/// On a leader: the time of the newest backup.
+/// The leader's gauge for the time of the newest backup, in seconds since 1970.
 pub const BACKUP_TIME: &str = "coffer_backup_newest_timestamp_seconds";
 
-/// The pause of a task after a step that failed.
+/// How long a leader task waits before retrying a failed step.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// What a leader knows besides the record.
+/// The leader's in-memory state for backups. Unlike the backup record, this state is not replicated.
 #[derive(Default)]
 pub(crate) struct Leading {
-    /// How far the log is in all open chains.
+    /// How far the log has been shipped to all open chains.
     pub(crate) shipped: watch::Sender<Shipped>,
-    /// The log is wanted in the store up to this moment.
+    /// The latest request of [`Leading::ship_now`]: all writes acknowledged before this instant are to be
+    /// shipped at once.
     wanted: watch::Sender<Option<Instant>>,
-    /// What fails, and since when.
+    /// For each failing task, when the failures began and the latest error message.
     pub(crate) problems: Mutex<BTreeMap<Task, (Instant, String)>>,
-    /// The progress of the job.
+    /// How many bytes the running backup or restore test has read.
     pub(crate) read_bytes: Mutex<u64>,
     /// The progress of the restore of a tenant.
     pub(crate) tenant_restore: Mutex<Option<TenantRestore>>,
-    /// Asks for a look at the stores.
+    /// Wakes the `survey` task, which checks the stores and deletes expired backups.
     pub(crate) survey: Notify,
-    /// Asks for a try of the customer keys.
+    /// Wakes the `needed_keys` task, which checks the customer keys that backups need.
     pub(crate) try_keys: Notify,
-    /// The last try of each key, and the notice that a round of tries has ended.
+    /// The result of the last check of each customer key, by the key's name. `keys_tried` is notified after
+    /// each round of checks.
     pub(crate) key_checks: Mutex<BTreeMap<String, BackupCheck>>,
     pub(crate) keys_tried: Notify,
-    /// The last look at the stores.
+    /// The result of the last survey of the stores.
     pub(crate) surveyed: Mutex<Option<BackupCheck>>,
-    /// What is hidden in the stores, and the request to look again.
+    /// The result of the last full scan for deleted or overwritten objects. `look_for_hidden` requests a new
+    /// full scan.
     pub(crate) hidden: Mutex<hidden::Hidden>,
     pub(crate) look_for_hidden: Notify,
-    /// Held while stores are changed, and while chains are deleted, rewrapped or shredded.
+    /// The lock on the backup stores. A task holds the lock while it changes the store settings, or lists,
+    /// deletes, rewraps or shreds chains.
     pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
 }
 
+/// How far the log has been shipped to all open chains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Shipped {
     pub(crate) index: u64,
     pub(crate) until_ms: i64,
-    /// The store has everything that was acknowledged before this moment. `until_ms` can't show that: it never
-    /// decreases, so it stays in the future after a clock was ahead.
+    /// The store has every write that was acknowledged before this instant. `until_ms` can't serve this
+    /// purpose: `until_ms` never decreases, so it stays in the future after a clock was ahead.
     complete_at: Option<Instant>,
-    /// The first index of the newest segment.
+    /// The first log index of the segment that was shipped last; the lowest such index if several chains are
+    /// open.
     last_segment: u64,
 }
 
-/// What can fail for a while.
+/// A leader task whose failures are tracked in [`Leading::problems`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Task {
     Log,
@@ -90,6 +97,8 @@ pub(crate) enum Task {
 }
 
 impl Leading {
+    /// Records the current `problem` of `task`, or clears the problem with `None`. Only the first failure in
+    /// a row is logged.
     fn note(&self, task: Task, problem: Option<String>) {
         let mut problems = lock(&self.problems);
         let Some(problem) = problem else { return drop(problems.remove(&task)) };
@@ -102,7 +111,7 @@ impl Leading {
 
     /// Waits until everything that was acknowledged before this call is in the store.
     pub(crate) async fn ship_now(&self, deadline: &Deadline) -> Result<Shipped> {
-        // A millisecond later, so that the time in the segment's name is after the call too.
+        // Add a millisecond, so that the time in the segment's name is also later than this call.
         let wanted = Some(Instant::now() + Duration::from_millis(1));
         let mut shipped = self.shipped.subscribe();
         self.wanted.send_modify(|latest| *latest = wanted.max(*latest));
@@ -118,8 +127,8 @@ impl Leading {
     }
 }
 
-/// Whether new backups are encrypted. An order counts at once, so that no backup is taken without encryption while the
-/// members still encrypt their data.
+/// Whether new backups must be encrypted. A request to enable encryption counts at once, so that no
+/// unencrypted backup is taken while the members are still encrypting their data.
 pub(crate) fn is_encrypted(serving: &Serving) -> Result<bool> {
     Ok(ordered_encryption(&serving.engine)?.unwrap_or(serving.keyring.encryption_enabled()))
 }
@@ -132,10 +141,11 @@ pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<
     backups.keys.access.cmk().map(Some).ok_or_else(|| refuse("the replica set has no customer key yet"))
 }
 
-/// The work of the leader of `term`. What it has found out is forgotten when it is dropped.
+/// Runs the backup tasks of the leader of `term`. Dropping the future ends the tasks and clears their
+/// results, so that a later term doesn't report stale checks.
 pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Arc<Serving>, term: u64) -> Boxed<'a, Infallible> {
     Box::pin(async move {
-        let _findings = Findings(backups);
+        let _reset = ResetOnDrop(backups);
         tokio::select! {
             never = coordinate::run(backups, serving, term) => never,
             never = ship::run(backups, serving) => never,
@@ -150,9 +160,10 @@ pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Arc<Serving>, term: u64)
     })
 }
 
-struct Findings<'a>(&'a Backups);
+/// A guard that clears the leader's check results, problems, shipping position and gauges when dropped.
+struct ResetOnDrop<'a>(&'a Backups);
 
-impl Drop for Findings<'_> {
+impl Drop for ResetOnDrop<'_> {
     fn drop(&mut self) {
         lock(&self.0.leading.key_checks).clear();
         *lock(&self.0.leading.surveyed) = None;

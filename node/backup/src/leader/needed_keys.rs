@@ -1,6 +1,7 @@
-//! Tries each customer key that backups need, and has an alert open while one doesn't decrypt them.
+//! Checks periodically that each customer key that backups need still decrypts its chains, and raises an
+//! alert for a key that doesn't.
 //!
-//! Invariant: an outage of KMS or of the store neither raises an alert nor ends one.
+//! Invariant: an outage of KMS or of the store neither raises nor clears an alert.
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -20,29 +21,34 @@ use crate::checks::found;
 use crate::error::{BackupError, Result, blocking};
 use crate::record::{self, pending_deletions};
 
-/// Intervals of shipping between two tries of a key: 30 seconds by default, as for the members' own key.
+/// The number of shipping intervals between two checks of a key: 30 seconds by default, as for the members'
+/// own key.
 pub(crate) const PERIOD: u32 = 3;
 
+/// The state that the key checks keep from one round to the next.
 #[derive(Default)]
-struct Tries {
-    /// By chain and version, so that a try needs no store.
+struct KeyChecks {
+    /// The chains' heads by chain id and head version, cached so that a check needn't read the store.
     heads: HashMap<(u64, u32), ChainHead>,
-    keys: BTreeMap<String, Tried>,
+    keys: BTreeMap<String, KeyCheck>,
 }
 
+/// The results of the checks of one customer key.
 #[derive(Default)]
-struct Tried {
-    /// Counts the tries that KMS did not refuse: they go through all chains of the key, and stay at one that fails.
+struct KeyCheck {
+    /// Selects the chain for the next check, so that the checks rotate through all chains of the key. A KMS
+    /// failure doesn't advance the counter, so the failing chain is checked again.
     turn: usize,
-    /// Refusals in a row, and the reason of the last.
+    /// The number of consecutive refusals of the key. `why` has the reason for the last refusal.
     refusals: u32,
     why: String,
     check: BackupCheck,
 }
 
-impl Tried {
-    /// Records an inconclusive attempt: a refusal stands, and a success no longer counts.
-    fn doubt(&mut self, why: impl ToString, now_ms: i64) {
+impl KeyCheck {
+    /// Records an inconclusive check. An earlier refusal stays in force, but an earlier success becomes
+    /// unknown.
+    fn note_unknown(&mut self, why: impl ToString, now_ms: i64) {
         if self.refusals == 0 {
             self.check = found(CheckOutcome::Unknown, why, now_ms);
         }
@@ -50,7 +56,7 @@ impl Tried {
 }
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
-    let mut tries = Tries::default();
+    let mut tries = KeyChecks::default();
     loop {
         if let Ok(record) = record::read(&serving.engine) {
             let shared = backups.clone();
@@ -65,7 +71,8 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
     }
 }
 
-/// The chains with backups, by their keys.
+/// Returns the encrypted chains that have backups, grouped by customer key. Leaves out chains that are being
+/// deleted as a whole.
 pub(crate) fn needed(record: &BackupRecord) -> BTreeMap<&str, Vec<&ChainRecord>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
     let stays =
@@ -77,8 +84,9 @@ pub(crate) fn needed(record: &BackupRecord) -> BTreeMap<&str, Vec<&ChainRecord>>
     keys
 }
 
-impl Tries {
-    /// Blocks.
+impl KeyChecks {
+    /// Checks each needed customer key by unwrapping the key of one of its chains, and returns the updated
+    /// state. Blocks.
     fn try_all(mut self, backups: &Backups, record: &BackupRecord) -> Self {
         let needed = needed(record);
         self.heads.retain(|known, _| record.chains.iter().any(|chain| (chain.id, chain.version) == *known));
@@ -93,32 +101,36 @@ impl Tries {
                 Err(BackupError::Archive(ArchiveError::Kms { source, .. })) => match source.class {
                     KmsErrorClass::Denied | KmsErrorClass::Misconfigured => Some(source.without_request_id()),
                     KmsErrorClass::Unreachable | KmsErrorClass::NoVerdict => {
-                        tried.doubt(source.without_request_id(), now_ms);
+                        tried.note_unknown(source.without_request_id(), now_ms);
                         continue;
                     }
                 },
-                // Without a head, as of an archived chain, only the key's state is known.
+                // If the chain's head can't be read, as in an archived chain, only the key's state in the key
+                // inventory is known.
                 Err(error) => match revoked_state(backups, cmk) {
-                    // Another chain of it may have one.
+                    // The inventory doesn't show the key as unusable. Move on to the key's next chain, whose
+                    // head may be readable.
                     None => {
-                        if tried.why.starts_with(STATE) {
-                            *tried = Tried { turn, ..Tried::default() };
+                        if tried.why.starts_with(STATE_PREFIX) {
+                            *tried = KeyCheck { turn, ..KeyCheck::default() };
                         }
                         tried.turn += 1;
-                        tried.doubt(error, now_ms);
+                        tried.note_unknown(error, now_ms);
                         continue;
                     }
-                    Some(state) => Some(format!("{STATE}{state}")),
+                    Some(state) => Some(format!("{STATE_PREFIX}{state}")),
                 },
             };
             *tried = match why {
                 Some(why) => {
                     let check = found(CheckOutcome::Bad, &why, now_ms);
-                    Tried { turn, refusals: tried.refusals.saturating_add(1), why, check }
+                    KeyCheck { turn, refusals: tried.refusals.saturating_add(1), why, check }
                 }
-                None => {
-                    Tried { turn: turn + 1, check: found(CheckOutcome::Good, "", now_ms), ..Tried::default() }
-                }
+                None => KeyCheck {
+                    turn: turn + 1,
+                    check: found(CheckOutcome::Good, "", now_ms),
+                    ..KeyCheck::default()
+                },
             };
         }
         self
@@ -132,6 +144,7 @@ impl Tries {
         Ok(Chain::open(place, head, &backups.cmks_without_standby(record)).map(drop)?)
     }
 
+    /// Raises an alert for each refused key, and clears the alerts of all other keys.
     fn raise(&self, backups: &Backups, record: &BackupRecord) {
         let access = &backups.keys.access;
         let alerts = &backups.keys.alerts;
@@ -139,7 +152,8 @@ impl Tries {
         let mut failing = Vec::new();
         for (cmk, tried) in self.keys.iter().filter(|(_, tried)| tried.refusals > 0) {
             failing.push(cmk.as_str());
-            // A revocation of the members' own key has its own alerts, and is confirmed before a third try.
+            // A revocation of the members' own key has its own alerts, and is confirmed before a third check.
+            // Waiting avoids a duplicate alert.
             let is_own = access.watched().is_some_and(|own| is_same_key(&own.cmk.to_string(), cmk));
             if is_own && (tried.refusals < 3 || access.denial_pending()) {
                 continue;
@@ -154,8 +168,8 @@ impl Tries {
     }
 }
 
-/// How a reason starts that is from the list of keys.
-const STATE: &str = "its state is ";
+/// The prefix of a refusal's reason that comes from the key inventory, and not from a failed unwrap.
+const STATE_PREFIX: &str = "its state is ";
 
 fn revoked_state(backups: &Backups, cmk: &str) -> Option<String> {
     let replicas = backups.keys.inventory.get()?.keys.into_iter().flat_map(|key| key.replicas);

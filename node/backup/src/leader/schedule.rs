@@ -1,4 +1,5 @@
-//! The changes of the record: which job is due, and what follows from its outcome. Pure code.
+//! The backup schedule, as pure functions on the backup record: which job is due, and what follows from a
+//! job's outcome.
 
 use coffer_archive::time_text;
 use coffer_keys::rotation::plan::is_same_key;
@@ -9,21 +10,21 @@ use coffer_replica::set_time::MAX_CORRECTION_MS;
 use crate::policy::{DAY_MS, HOUR_MS, MAX_CHAIN_BACKUPS, WEEK_MS};
 use crate::record::{next_id, open_chains, policy, short};
 
-/// What a decision depends on besides the record.
+/// The inputs of a scheduling decision other than the backup record.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
     pub(crate) now_ms: i64,
-    /// The customer key of new backups; empty: none.
+    /// The customer key of new backups; empty if encryption is off.
     pub(crate) cmk: &'a str,
 }
 
-/// The chain that the next backup can go into.
+/// Returns the newest open chain, if that chain can take another backup under the customer key `cmk`.
 pub(crate) fn current<'a>(record: &'a BackupRecord, cmk: &str) -> Option<(&'a ChainRecord, &'a OpenChain)> {
     let newest = open_chains(record).next_back();
     newest.filter(|(chain, open)| is_same_key(&chain.cmk_arn, cmk) && !open.damaged && open.log_through == 0)
 }
 
-/// The lock of new objects.
+/// Returns the object lock mode of the current store, which applies to new objects.
 pub(crate) fn store_lock(record: &BackupRecord) -> ObjectLock {
     record
         .stores
@@ -32,19 +33,21 @@ pub(crate) fn store_lock(record: &BackupRecord) -> ObjectLock {
         .map_or(ObjectLock::None, |store| store.lock())
 }
 
-/// Has the next backup start a new chain. This one gets the log until then.
+/// Makes the next backup start a new chain. `chain` keeps receiving the log until then, unless `chain` has no
+/// backup and is closed at once.
 pub(crate) fn end_increments(chain: &mut ChainRecord) {
     chain.open.take_if(|open| open.backups == 0);
     chain.open.iter_mut().for_each(|open| open.damaged = true);
 }
 
-/// Closes chains that must get no more log, and orders what is due.
+/// Closes the chains that must receive no more log, and creates the backup job or restore test that is due.
 pub(crate) fn advance(record: &mut BackupRecord, Moment { now_ms, cmk }: Moment<'_>) {
     let (Some(store), policy) = (record.stores.last().map(|store| store.id), policy(record)) else { return };
     bring_back_from_future(record, now_ms);
     let lock = store_lock(record);
     for chain in &mut record.chains {
-        // Increments and log are only as safe as the head, the keys and the full backup that they need.
+        // A changed lock mode needs a new chain: incremental backups and the log are only as safe as the
+        // head, the keys and the full backup that they depend on.
         if chain.lock() != lock {
             end_increments(chain);
         }
@@ -70,7 +73,8 @@ pub(crate) fn advance(record: &mut BackupRecord, Moment { now_ms, cmk }: Moment<
     } else if !policy.paused && now_ms >= record.next_test_ms {
         record.job = Some(JobRecord { id: next_id(record, now_ms), test: true, ..JobRecord::default() });
     }
-    // A job without a chain that can take it waits for a new one.
+    // Put an incremental backup into the current chain if there is room. Any other backup job waits for a new
+    // chain.
     if let Some((job, (id, backups))) =
         record.job.as_mut().filter(|job| !job.test && job.chain == 0).zip(current)
         && !job.full
@@ -102,13 +106,15 @@ pub(crate) fn next_backup_ms(record: &BackupRecord) -> i64 {
     record.scheduled_ms.saturating_add(policy(record).every_ms)
 }
 
-/// An hour early, or daily backups that each start a little later would make a week of eight days.
+/// Whether the weekly full backup is due. The backup is due an hour early, because daily backups that each
+/// start a little later would otherwise stretch the week to eight days.
 fn is_weekly_due(record: &BackupRecord, now_ms: i64) -> bool {
     now_ms - record.weekly_ms >= WEEK_MS - HOUR_MS
 }
 
-/// Makes a scheduled job that starts a chain the backup of its week and month, if they have none. Returns until when the
-/// chain's first backup is needed, and until when the rest of it can be.
+/// Sets the retention for the job that starts a new chain. A scheduled job becomes the weekly or monthly
+/// backup if that backup is due. Returns until when the chain's first backup is kept, and until when the
+/// chain's other objects may be needed.
 pub(super) fn date_chain(record: &mut BackupRecord, now_ms: i64) -> (i64, i64) {
     let policy = policy(record);
     let mut keep_ms = 0;
@@ -116,7 +122,7 @@ pub(super) fn date_chain(record: &mut BackupRecord, now_ms: i64) -> (i64, i64) {
     if is_scheduled && is_weekly_due(record, now_ms) {
         (record.weekly_ms, keep_ms) = (now_ms, policy.weekly_ms);
     }
-    // RFC 3339 starts with year and month.
+    // The first seven characters of an RFC 3339 time are the year and the month.
     if is_scheduled && time_text(record.monthly_ms).get(..7) != time_text(now_ms).get(..7) {
         (record.monthly_ms, keep_ms) = (now_ms, keep_ms.max(policy.monthly_ms));
     }
@@ -124,11 +130,12 @@ pub(super) fn date_chain(record: &mut BackupRecord, now_ms: i64) -> (i64, i64) {
         job.kept_until_ms = job.kept_until_ms.max(now_ms + keep_ms);
         job.kept_until_ms
     });
-    // It gets backups for a week, and log until the next chain has one.
+    // A chain receives backups for a week, and then the log until the next chain has its first backup.
     (first_until_ms, now_ms + WEEK_MS + policy.every_ms + policy.keep_ms.max(policy.window_ms))
 }
 
-/// The job has stored its backup. Older chains get the log through `log_through`, so that no moment lies between them.
+/// Records that the current job has stored `backup`. Older open chains still receive the log up to the index
+/// `log_through`, so that no moment between two chains is unrestorable.
 pub(super) fn stored(record: &mut BackupRecord, backup: &BackupInfo, log_through: u64) {
     let Some(job) = record.job.take() else { return };
     for chain in &mut record.chains {
@@ -146,7 +153,7 @@ pub(super) fn stored(record: &mut BackupRecord, backup: &BackupInfo, log_through
     record.newest = Some(backup.clone());
 }
 
-/// The job's test has ended.
+/// Records the outcome of the current job, which is a restore test, and schedules the next test.
 pub(super) fn tested(record: &mut BackupRecord, failure: Option<&str>, now_ms: i64) {
     let Some(job) = record.job.take() else { return };
     (record.tested_job, record.tested_ms, record.test_failure) =
@@ -158,7 +165,8 @@ pub(super) fn tested(record: &mut BackupRecord, failure: Option<&str>, now_ms: i
     }
 }
 
-/// The chain of the newest backup is damaged: a new one begins, which is tested within a day.
+/// Records that the chain of the newest backup is damaged. The next backup then starts a new chain, and a
+/// restore test follows within a day.
 pub(super) fn damaged(record: &mut BackupRecord, what: &str, now_ms: i64) {
     let newest = record.newest.as_ref().map(|backup| backup.chain.clone());
     for chain in record.chains.iter_mut().filter(|chain| Some(chain.id.to_string()) == newest) {
@@ -168,14 +176,15 @@ pub(super) fn damaged(record: &mut BackupRecord, what: &str, now_ms: i64) {
     record.next_test_ms = record.next_test_ms.min(now_ms + DAY_MS);
 }
 
-/// A chain gets no more log. `lost_after_ms`: because no member has the entries after this time.
+/// Closes the chain `id`, so that the chain receives no more log. `lost_after_ms` is set if no member has the
+/// entries after that time, and the resulting gap is then recorded.
 pub(super) fn close(record: &mut BackupRecord, id: u64, lost_after_ms: Option<i64>) {
     let open = record.chains.iter_mut().find(|chain| chain.id == id).and_then(|chain| chain.open.take());
     let Some((open, from_ms)) = open.zip(lost_after_ms).filter(|(open, _)| open.backups > 0) else { return };
     let newest_ms = record.newest.as_ref().map_or(0, |backup| backup.time_ms);
     (record.gap_from_ms, record.gap_until_ms) = match open.log_through {
         0 => (from_ms.max(newest_ms), 0),
-        // A newer chain has a backup already.
+        // A newer chain already has a backup, so the gap ends at the newest backup.
         _ if from_ms < newest_ms => (from_ms, newest_ms),
         _ => return,
     };
@@ -199,9 +208,11 @@ mod tests {
         }
     }
 
-    /// Does what is due, as a leader whose workers succeed at once. Returns whether the backup is full, and its days.
+    /// Runs the job that is due, like a leader whose workers succeed at once. Returns whether the backup is
+    /// full, and for how many days the backup is kept.
     fn run(record: &mut BackupRecord, now_ms: i64, cmk: &str) -> Option<(bool, i64)> {
-        // `advance` takes the time by which `set_up` turns tests off for the trace of a wrong clock.
+        // `set_up` turns restore tests off with a time in the far future, which `advance` resets as the trace
+        // of a wrong clock.
         let has_no_tests = record.next_test_ms == i64::MAX;
         advance(record, Moment { now_ms, cmk });
         if has_no_tests {

@@ -1,6 +1,7 @@
 //! Ships the committed log to every open chain.
 //!
-//! Invariant: a position moves only when the store shows the segment, and members purge only up to the lowest position.
+//! Invariant: a chain's position advances only once the store has the segment, and members purge their logs
+//! only up to the lowest position.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -23,36 +24,41 @@ use crate::record::{self, RAFT_LIMIT, edit, open_chains, policy};
 /// How often the size of the unshipped log is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// After this much silence, an empty segment shows that nothing was written.
-const SILENCE: Duration = Duration::from_secs(300);
+/// After this long without a shipment, a segment is shipped even if empty, to show that nothing was written
+/// meanwhile.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Intervals for which missing entries are looked for, on members that restart and in listings that are late.
+/// How many shipping intervals the leader searches for missing log entries before closing the chain. A member
+/// that has the entries may be restarting, or the store's listing may be late.
 const TOLERATED_INTERVALS: u32 = 3;
 
-/// The state of one chain.
+/// The progress of log shipping for one open chain.
 #[derive(Default)]
 struct Cursor {
-    /// `None` until the store was asked.
+    /// The end of the chain's log in the store; `None` until the store was listed.
     position: Option<LogPosition>,
     /// The first index of the segment that was shipped last.
     last_segment: u64,
-    /// The start of the last try.
+    /// When the last attempt to ship began.
     tried: Option<Instant>,
-    /// Whether there was more than a segment to ship.
+    /// Whether the last shipment left entries behind, because they didn't fit into one segment.
     is_behind: bool,
     problem: Option<BackupError>,
-    /// Since when no member has the next entry.
+    /// Since when no member has had the entry that the chain needs next.
     lacks: Option<Instant>,
     /// The chain has everything that was acknowledged before this moment.
     complete_at: Option<Instant>,
-    /// While the chain is behind: a moment, and the end of the log then.
+    /// While the chain is behind: an instant, and the end of the log at that instant. The instant becomes
+    /// `complete_at` once the chain reaches that end.
     goal: Option<(Instant, u64)>,
 }
 
 impl Cursor {
-    /// Notes a shipment that `began` when the log ended at `end`, and has stored the entries before `next`.
+    /// Records a shipment that `began` when the log ended at `end`, and that has stored the entries before
+    /// `next`.
     fn advance(&mut self, began: Instant, end: u64, next: u64) {
-        // The earlier goal stays, or a chain that is always a little behind would never reach one.
+        // Keep the earlier goal. Otherwise `complete_at` would never advance for a chain that is always a
+        // little behind.
         let (moment, end) = self.goal.take().filter(|_| next < end).unwrap_or((began, end));
         if next >= end {
             self.complete_at = Some(moment);
@@ -71,13 +77,13 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
     let shipper = Shipper { backups, serving };
     let mut cursors = HashMap::new();
     let mut changes = serving.engine.system().changes();
-    let mut wishes = backups.leading.wanted.subscribe();
-    // Until the store has answered, a new leader knows only of the newest backup.
+    let mut requests = backups.leading.wanted.subscribe();
+    // Until the store has answered, a new leader measures the lag from the newest backup.
     let newest = record::read(&serving.engine).ok().and_then(|record| record.newest);
     let mut complete_ms = newest.map_or_else(|| serving.now_ms(), |backup| backup.time_ms);
     loop {
         changes.mark_unchanged();
-        let wanted = *wishes.borrow_and_update();
+        let wanted = *requests.borrow_and_update();
         let record = Arc::new(record::read(&serving.engine).unwrap_or_default());
         cursors.retain(|id, _| open_chains(&record).any(|(chain, _)| chain.id == *id));
         for (chain, open) in open_chains(&record) {
@@ -94,12 +100,13 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
         tokio::select! {
             () = sleep(POLL_INTERVAL), if !is_off(&record) => {}
             _ = changes.changed() => {}
-            _ = wishes.changed() => {}
+            _ = requests.changed() => {}
         }
     }
 }
 
-/// Whether nothing is meant to be stored. Otherwise writes also lag while no chain can take them.
+/// Whether backups are paused or not set up. In any other state, unshipped writes count as lag even while no
+/// chain is open.
 fn is_off(record: &BackupRecord) -> bool {
     record.stores.is_empty() || policy(record).paused
 }
@@ -115,13 +122,18 @@ impl Shipper<'_> {
             return waited >= RETRY;
         };
         let is_large = || self.serving.log.bytes_from(position.next) >= SEGMENT_BYTES;
-        let has_news =
+        let has_new_entries =
             position.next <= self.applied() && (waited >= self.backups.limits.ship_interval || is_large());
         let is_wanted = cursor.complete_at < wanted && wanted <= Some(Instant::now());
-        cursor.is_behind || has_news || is_wanted || open.log_through != 0 || waited >= SILENCE
+        cursor.is_behind
+            || has_new_entries
+            || is_wanted
+            || open.log_through != 0
+            || waited >= HEARTBEAT_INTERVAL
     }
 
-    /// Ships one segment.
+    /// Ships the next log segment to the chain `id`. Closes the chain once it has all the log that it needs,
+    /// or if the next entry is lost.
     async fn ship(
         &self,
         record: &Arc<BackupRecord>,
@@ -132,7 +144,8 @@ impl Shipper<'_> {
         let backups = self.backups.clone();
         let shared = record.clone();
         let chain = match blocking(move || backups.chain(&shared, id)).await {
-            // Its key was replaced and is gone: it must not hold the log for the newer chain.
+            // KMS doesn't unwrap the key of a superseded chain, whose customer key may be gone. Close the
+            // chain, or it would keep the members from purging their logs.
             Err(BackupError::Archive(ArchiveError::Kms { .. })) if open.log_through != 0 => {
                 return self.close(id, None).await;
             }
@@ -140,13 +153,16 @@ impl Shipper<'_> {
         };
         let position = match cursor.position {
             Some(known) if cursor.lacks.is_none() => known,
-            // A listing may have been late. If there is none, the gap is still reported during the outage.
+            // List the store again while entries are missing, because the earlier listing may have been late.
+            // If the store is down, use the known position, so that the gap is still reported during the
+            // outage.
             known => match (self.resume(&chain, open).await, known) {
                 (Err(BackupError::Archive(ArchiveError::Store { .. })), Some(known)) => known,
                 (found, _) => *cursor.position.insert(found?),
             },
         };
-        // In this order: all that was acknowledged before this time is applied now.
+        // Take the time before linearizing, so that every write acknowledged before that time is applied when
+        // `end` is read.
         let began = Instant::now();
         let time_ms = self.serving.now_ms();
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
@@ -185,12 +201,14 @@ impl Shipper<'_> {
         Ok(())
     }
 
-    /// Finds the end of a chain's log, and checks that it is this replica set's.
+    /// Finds the end of a chain's log in the store. Fails if that log differs from this replica set's log,
+    /// which means that a copy of the replica set writes to the chain.
     async fn resume(&self, chain: &coffer_archive::Chain, open: &OpenChain) -> Result<LogPosition> {
         let chain = chain.clone();
         let last = blocking(move || {
             let segments = chain.place().segments()?;
-            // One with entries, if there is any: those can be compared.
+            // Prefer a segment with entries to an empty segment, because only entries can be compared with
+            // the local log.
             let last = segments.iter().max_by_key(|name| (name.end, name.first < name.end, name.until_ms));
             Ok(last.map(|name| chain.segment(*name)).transpose()?)
         });
@@ -199,7 +217,8 @@ impl Shipper<'_> {
             Ok(None) => return Ok(LogPosition { next: open.log_after + 1, ..LogPosition::default() }),
             Err(error) => return Err(self.note_damage(error, open).await),
         };
-        // After the listing: a later leader's segments are not foreign.
+        // Confirm leadership after the listing, so that a later leader's segments are not mistaken for
+        // another replica set's.
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
         let end = last.end();
         let engine = self.serving.engine.clone();
@@ -217,7 +236,8 @@ impl Shipper<'_> {
         Ok(end)
     }
 
-    /// A log whose end can't be read can't be continued.
+    /// Records the damage and closes the chain if `error` means damage, because a log whose end is unreadable
+    /// can't be continued. Returns `error`.
     async fn note_damage(&self, error: BackupError, open: &OpenChain) -> BackupError {
         if error.is_damage() {
             let what = error.to_string();
@@ -229,7 +249,7 @@ impl Shipper<'_> {
                     .for_each(|chain| drop(chain.open.take_if(|own| own.head == open.head)));
                 Ok(())
             };
-            // If this fails, the next try finds the same.
+            // A failed edit can be ignored, because the next attempt finds the same damage.
             drop(edit(self.serving, change).await);
         }
         error
@@ -244,7 +264,8 @@ impl Shipper<'_> {
         .map(drop)
     }
 
-    /// `complete_ms`: the last time at which everything is known to have been in the store.
+    /// Publishes the shipping position, the lag metric, and any shipping failure. Updates `complete_ms`, the
+    /// last time at which the store is known to have had every write.
     fn publish(&self, record: &BackupRecord, cursors: &HashMap<u64, Cursor>, complete_ms: &mut i64) {
         let leading = &self.backups.leading;
         let alerts = &self.backups.keys.alerts;
@@ -275,7 +296,8 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut cursor = Cursor::default();
-        // When a shipment began, the end of the log then, the end of the shipment, and the moment that is complete.
+        // Each row has the start of a shipment, the end of the log then, the end of the shipment, and the
+        // expected `complete_at`.
         for (began, end, next, complete) in [
             (1, 30, 10, None),
             (2, 40, 20, None),

@@ -1,10 +1,13 @@
-//! Gives every encrypted chain the standby key of the settings, and takes a former one away.
+//! Wraps the key of every encrypted chain with the configured standby key, and removes the wraps of former
+//! standby keys.
 //!
 //! Invariants:
-//! - No backup waits for this, so an outage of the standby key's service delays none.
+//! - No backup waits for this task, so an outage of the standby key's service delays no backup.
 //! - The record names a standby key before the store does.
-//! - A chain that a former standby key could decrypt gets no more backups, since copies of its head keep that wrap.
-//! - The head that the record names is in the store: older ones are deleted only after it names the next.
+//! - A chain that a former standby key could decrypt gets no more backups, because copies of the chain's head
+//!   keep that wrap.
+//! - The head that the record names is always in the store: older heads are deleted only after the record
+//!   names the new head.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -26,11 +29,13 @@ use crate::record::{self, edit, pending_deletions, standby_of};
 struct Keeper<'a> {
     backups: &'a Arc<Backups>,
     serving: &'a Serving,
-    /// Chains that can't be read, such as archived ones. They are not looked for again in this term.
+    /// The ids of closed chains that the store doesn't list, such as archived chains. These chains alone
+    /// trigger no further step in this term.
     unlisted: BTreeSet<u64>,
 }
 
-/// It stays with a thread that changes the store, which outlives its future if the term ends.
+/// A shared guard of the leader's lock on the stores. A blocking thread that changes a store holds a clone,
+/// because the thread outlives its future if the term ends.
 type Turn = Arc<OwnedMutexGuard<()>>;
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
@@ -48,7 +53,8 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
             continue;
         }
         backups.leading.note(Task::Standby, None);
-        // The end of a denial changes neither.
+        // Also wake after `pause`, because the end of a pending key denial changes neither the records nor
+        // the settings.
         let _ = timeout(
             pause,
             futures::future::select(Box::pin(records.changed()), Box::pin(settings.changed())),
@@ -57,14 +63,15 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
     }
 }
 
-/// The standby key that the next head of a chain must have; `None` if it needs no other head. A former key goes first, in
-/// a step of its own, which needs no KMS.
+/// Returns the standby key that the next head of `chain` must have: `Some(None)` for a head without a standby
+/// key, and `None` if the chain needs no new head. A former standby key is removed first, in a separate step
+/// that needs no KMS.
 fn next<'a>(
     record: &BackupRecord,
     chain: &ChainRecord,
     wanted: Option<&'a KeyName>,
 ) -> Option<Option<&'a KeyName>> {
-    // A rewrap or a deletion that has begun ends first.
+    // A rewrap or a deletion that has begun must finish before the chain gets another head.
     let is_busy =
         !chain.rewrap_cmk_arn.is_empty() || pending_deletions(record).any(|one| one.chain == chain.id);
     match standby_of(record, chain.id) {
@@ -79,7 +86,8 @@ fn is_former(standby: &StandbyChains, wanted: Option<&KeyName>) -> bool {
     wanted.is_none_or(|wanted| wanted.to_string() != standby.key)
 }
 
-/// Enters the standby key of a chain, and forgets the chains that are gone.
+/// Records `key` as the standby key of `chain`, and removes deleted chains from the lists of all standby
+/// keys. `is_pending` means that the store may not have the new head yet.
 fn enter(record: &mut BackupRecord, chain: u64, key: Option<&KeyName>, is_pending: bool) {
     let BackupRecord { chains, standbys, .. } = record;
     for standby in standbys.iter_mut() {
@@ -132,16 +140,17 @@ impl Keeper<'_> {
                 }
                 (None, Some(problem)) => result = result.and(Err(problem.clone().into())),
                 (None, None) if chain.open.is_none() => _ = self.unlisted.insert(chain.id),
-                // A listing can be late.
+                // The listing may not show a new open chain yet, so a later step retries.
                 (None, None) => {}
             }
         }
-        // It lists the keys of heads that could not be deleted.
+        // The survey records the keys of old heads that could not be deleted.
         self.backups.leading.survey.notify_one();
         result
     }
 
-    /// Stores the head that the record names once more, with `key` as its standby key.
+    /// Stores a new version of the chain's recorded head, with `key` as the standby key, and then deletes the
+    /// older versions.
     async fn replace(
         &self,
         record: &BackupRecord,
@@ -153,7 +162,8 @@ impl Keeper<'_> {
         let id = chain.id;
         let known = chain.version;
         let older = listed.versions.clone();
-        // Past what an earlier attempt, or anybody else, has left.
+        // Choose a version above all listed heads, so that no head left by an earlier attempt, or by anybody
+        // else, is in the way.
         let version = older.iter().copied().fold(known, u32::max).saturating_add(1);
         let place = listed.place.clone();
         let cmks = self.backups.cmks(record);
@@ -180,7 +190,7 @@ impl Keeper<'_> {
         let place = listed.place.clone();
         let held = turn.clone();
         let delete = move || {
-            // A locked head stays.
+            // Ignore failures, because a head under an object lock can't be deleted.
             older.iter().for_each(|old| drop(place.store.delete(&place.head_name(*old))));
             Ok::<_, BackupError>(held)
         };

@@ -1,4 +1,5 @@
-//! Looks at the stores after each backup and once an hour: deletes what has expired, and checks what remains.
+//! Surveys the backup stores after each backup and once an hour: deletes expired backups, and checks the
+//! remaining chains.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,18 +21,18 @@ use crate::record::{self, drop_empty_stores, edit, open_chains, pending_deletion
 
 pub(crate) const PERIOD: Duration = Duration::from_secs(3600);
 
-/// The period while a store fails.
+/// The time until the next survey after a survey has failed.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// Most such keys in the record, where each takes 100 bytes.
+/// The most entries in the backup record's `rewrapped_keys`. Each entry takes 100 bytes.
 const MAX_REWRAPPED_KEYS: usize = 32;
 
-/// What a look has found.
+/// The results of one survey of the stores.
 #[derive(Default)]
 struct Findings {
-    /// The chains that no longer exist.
+    /// The ids of the closed chains that no longer exist in their store.
     gone: Vec<u64>,
-    /// The newest backup, if the store lacks it.
+    /// The id of the newest backup, if the store lacks that backup.
     lost: Option<u64>,
     rewrapped_keys: Vec<RewrappedKey>,
     problems: Vec<BackupError>,
@@ -58,7 +59,8 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
     let turn = backups.leading.turn.clone().lock_owned().await;
     let record = record::latest(serving).await?;
     let shared = backups.clone();
-    // The turn stays with the thread, which outlives this future if the term ends.
+    // The blocking thread owns the lock on the stores, because the thread outlives this future if the term
+    // ends.
     let (findings, _turn) = blocking(move || Ok((look(&shared, &record)?, turn))).await?;
     let Findings { gone, lost, rewrapped_keys, problems } = findings;
     let change = |record: &mut BackupRecord| {
@@ -78,6 +80,7 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
     problems.into_iter().next().map_or(Ok(()), Err)
 }
 
+/// Lists the stores, deletes expired backups, and finds the chains and backups that have disappeared. Blocks.
 fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
     let mut catalog = backups.catalog(record)?;
     let policy = policy(record);
@@ -108,7 +111,8 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
                 .any(|store| store.lock() != ObjectLock::None)
                 || record.chains.iter().any(|chain| chain.lock() != ObjectLock::None),
         };
-        // The store may still refuse a deletion, whose backups then need what they needed before.
+        // Expire nothing in a chain with a pending deletion. The store may still refuse that deletion, and
+        // the surviving backups then need all their objects.
         let is_settled =
             |chain: &ListedChain| pending_deletions(record).all(|one| one.chain != chain.head.id);
         for expired in expiry::plan(&catalog, &rules).into_iter().filter(|expired| is_settled(expired.chain))
@@ -136,7 +140,8 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
     Ok(findings)
 }
 
-/// Asks for its head by name, since a listing can be late. A rewrap may have written the next version.
+/// Whether `chain` no longer exists in its store. Asks for the head by name, because a listing can be late.
+/// Also asks for the next version of the head, which a rewrap may have written.
 fn is_gone(backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Result<bool> {
     let place = backups.place(record, chain)?;
     for version in [chain.version, chain.version + 1] {
@@ -145,11 +150,13 @@ fn is_gone(backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Res
         }
     }
     place.store.check()?;
-    // Without encryption, the other objects are readable without the head.
+    // An unencrypted chain is readable without its head, so such a chain is gone only when all its objects
+    // are gone.
     Ok(!chain.cmk_arn.is_empty() || !place.store.has_objects(&place.name(""))?)
 }
 
-/// The keys that decrypt chains only through heads that a rewrap could not delete.
+/// Returns the former customer keys that still decrypt chains, through old heads that a rewrap could not
+/// delete.
 fn rewrapped_keys(record: &BackupRecord, catalog: &Catalog) -> Vec<RewrappedKey> {
     let mut keys = BTreeMap::<_, RewrappedKey>::new();
     for chain in &record.chains {
@@ -161,7 +168,8 @@ fn rewrapped_keys(record: &BackupRecord, catalog: &Catalog) -> Vec<RewrappedKey>
             (key.chains, key.kept_until_ms) = (key.chains + 1, key.kept_until_ms.max(chain.kept_until_ms));
         }
     }
-    // What can't be read now may still have its old heads.
+    // Keep the known keys while some chains can't be read, because these chains may still have their old
+    // heads.
     if !catalog.problems.is_empty() || !catalog.archived.is_empty() {
         for known in &record.rewrapped_keys {
             keys.entry((known.cmk_arn.clone(), known.store)).or_insert_with(|| known.clone());

@@ -19,14 +19,15 @@ use crate::backups::Backups;
 use crate::error::{BackupError, Result, blocking};
 use crate::record::{self, pending_deletions};
 
-/// How long wraps are copied into one chain before other work on the store gets its turn.
-const TURN: Duration = Duration::from_secs(5);
+/// How long wraps are copied into one chain before the lock on the stores is released for other work.
+const MAX_LOCK_TIME: Duration = Duration::from_secs(5);
 
-/// The wraps that a chain lists, by tenant.
+/// The names of the tenant key wraps in one chain, by tenant id.
 pub(crate) type Listing = BTreeMap<u64, Vec<WrapName>>;
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
-    // The last change of a tenant and the chains for which everything was copied, and when.
+    // `done` has the tenants' last change and the chain ids as of the last complete copy, and the time of
+    // that copy.
     let mut done: Option<((u64, Vec<u64>), Instant)> = None;
     loop {
         sleep(backups.limits.ship_interval).await;
@@ -37,7 +38,8 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
             continue;
         }
         let failures = copy_all(backups, serving).await;
-        // A customer key that doesn't work has its own alert, and an archived chain is no fault.
+        // Report only failures of the store. An unusable customer key has its own alert, and an archived
+        // chain is no fault.
         let problem =
             failures.iter().find(|error| matches!(error, BackupError::Archive(ArchiveError::Store { .. })));
         backups
@@ -66,7 +68,8 @@ pub(crate) async fn copy_all(backups: &Arc<Backups>, serving: &Serving) -> Vec<B
 
 async fn copy_into(backups: &Arc<Backups>, serving: &Serving, id: u64) -> Result<()> {
     while serving.engine.system().tenants()?.all().len() > 0 {
-        // No chain is deleted during the turn, which stays with the thread if the term ends.
+        // The lock on the stores keeps the chain from being deleted during the copy. The blocking thread owns
+        // the guard, because that thread keeps running if the term ends.
         let turn = backups.leading.turn.clone().lock_owned().await;
         let record = record::latest(serving).await?;
         let tenants = serving.engine.system().tenants()?;
@@ -83,7 +86,8 @@ async fn copy_into(backups: &Arc<Backups>, serving: &Serving, id: u64) -> Result
     Ok(())
 }
 
-/// Returns false if the turn was too short for all missing wraps. Blocks.
+/// Copies missing wraps into `chain`, and deletes obsolete wraps. Returns false if [`MAX_LOCK_TIME`] ran out
+/// first, so that the caller must call again. Blocks.
 fn copy_some(
     backups: &Backups,
     record: &BackupRecord,
@@ -93,7 +97,8 @@ fn copy_some(
     let place = backups.place(record, chain)?;
     let began = Instant::now();
     let mut listing = place.tenant_wraps()?;
-    // An open chain gets first wraps too. They show which keys the chain needs for tenants that are removed later.
+    // An open chain also gets the first wrap of each new tenant. That wrap shows which customer key the chain
+    // needs if the tenant is removed later.
     let is_new = |tenant: &TenantRecord| {
         chain.open.is_some()
             && tenant.key_version > 0
@@ -105,7 +110,7 @@ fn copy_some(
     if !missing.is_empty() {
         let opened = open(backups, record, chain)?;
         for (tenant, revision) in missing {
-            if began.elapsed() > TURN {
+            if began.elapsed() > MAX_LOCK_TIME {
                 return Ok(false);
             }
             opened.put_tenant_wrap(tenant, *revision)?;
@@ -115,14 +120,15 @@ fn copy_some(
     // Locked wraps stay until their chain expires, and readers prefer the newest.
     for (tenant, _) in tenants.all().filter(|_| chain.lock() == ObjectLock::None) {
         let names = obsolete(&listing, tenant);
-        if !names.is_empty() && place.delete_tenant_wraps(names).is_ok() && began.elapsed() > TURN {
+        if !names.is_empty() && place.delete_tenant_wraps(names).is_ok() && began.elapsed() > MAX_LOCK_TIME {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// The wraps of a tenant that no restore needs: those before its present one, and after its erasure all.
+/// Returns the wraps of `tenant` that no restore needs: the wraps before the current wrap, or all wraps if
+/// the tenant is erased.
 fn obsolete<'a>(listing: &'a Listing, tenant: &TenantRecord) -> &'a [WrapName] {
     let names = listing.get(&tenant.id).map_or(&[][..], Vec::as_slice);
     match names.iter().position(|name| name.has_wrap_of(tenant)) {
@@ -132,7 +138,8 @@ fn obsolete<'a>(listing: &'a Listing, tenant: &TenantRecord) -> &'a [WrapName] {
     }
 }
 
-/// The chains from which a tenant can be restored, now or once their first backup is complete.
+/// Returns the encrypted chains from which a tenant can be restored, now or once the chain's first backup is
+/// complete.
 pub(crate) fn chains(record: &BackupRecord) -> impl Iterator<Item = &ChainRecord> {
     record.chains.iter().filter(|chain| {
         let is_deleted = pending_deletions(record).any(|one| one.whole && one.chain == chain.id);
@@ -140,7 +147,7 @@ pub(crate) fn chains(record: &BackupRecord) -> impl Iterator<Item = &ChainRecord
     })
 }
 
-/// Whether a restore from a chain could end up with an earlier wrap than the one in `tenant`.
+/// Whether a restore from `chain` could end up with an older wrap than the current wrap of `tenant`.
 pub(crate) fn is_outdated(chain: &ChainRecord, listing: &Listing, tenant: &TenantRecord) -> bool {
     match listing.get(&tenant.id) {
         _ if tenant.wrapped_key.is_empty() => false,
@@ -149,7 +156,8 @@ pub(crate) fn is_outdated(chain: &ChainRecord, listing: &Listing, tenant: &Tenan
     }
 }
 
-/// Blocks.
+/// Returns `chain` with its key unwrapped. Unlike [`Backups::chain`], this function also works for a closed
+/// chain. Blocks.
 pub(crate) fn open(backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Result<Chain> {
     if chain.open.is_some() {
         return backups.chain(record, chain.id);

@@ -28,7 +28,7 @@ use crate::record::{self, RAFT_LIMIT};
 /// The start of the ids of the [`SystemKind::TenantPolicy`] records that describe places.
 const RECORD_PREFIX: &str = "place/";
 
-/// The ledger in this member's state.
+/// Reads the ledger from this member's applied state, which can be behind the leader's.
 ///
 /// # Errors
 /// A record is unreadable.
@@ -77,7 +77,7 @@ pub fn read_restored(restoration: &Restoration, replica_set: &str, time_ms: i64)
     Ok(Ledger::new(stored_places(engine)?, &facts))
 }
 
-/// Gives the replica set that `restoration` will become the record of `place`.
+/// Adds the record of `place` to `restoration`, so that the restored replica set has the place in its ledger.
 pub fn put_restored(restoration: &mut Restoration, place: &PlaceRecord) {
     restoration.put_policy_record(record_id(&place.id), place.encode_to_vec());
 }

@@ -26,9 +26,10 @@ pub struct Facts {
     pub backups: BackupRecord,
     /// The last applied log index. No former store has got a later entry.
     pub applied_index: u64,
-    /// The id of the replica set from whose backups this one was restored, and the restored log index.
+    /// The id of the replica set from whose backups this replica set was restored, and the restored log
+    /// index.
     pub origin: Option<(String, u64)>,
-    /// The time at which places that turn out to be left are dated.
+    /// The departure time for places that turn out to be no longer in use.
     pub now_ms: i64,
 }
 
@@ -36,7 +37,7 @@ pub struct Facts {
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
     replica_set: String,
-    /// By id.
+    /// All places, stored or derived, by place id.
     places: BTreeMap<String, PlaceRecord>,
     /// The stored records with their revisions, by id.
     stored: BTreeMap<String, (PlaceRecord, u64)>,
@@ -106,12 +107,13 @@ impl Ledger {
         member_place(&self.replica_set, member_id).id
     }
 
-    /// Whether `place` belongs to a replica set from whose backups this one descends.
+    /// Whether `place` belongs to a predecessor: a replica set from whose backups this replica set descends.
     pub fn is_of_predecessor(&self, place: &PlaceRecord) -> bool {
         place.replica_set != self.replica_set
     }
 
-    /// The places that may have held keys or data of `tenant`: all but those that were left before the tenant had either.
+    /// Returns the places that may have held keys or data of `tenant`. Leaves out only the places that were
+    /// left before the tenant had any keys or data.
     pub fn holders_of(&self, tenant: &TenantRecord) -> impl Iterator<Item = &PlaceRecord> + use<'_> {
         // The id of a database is the log index of its creation, and a converted database is older than its tenant.
         let before_databases = tenant.converted_databases.iter().map(|id| id.saturating_sub(1));

@@ -1,5 +1,6 @@
-//! Copies restored collections into *staged* collections of the running replica set. These are temporary, and users can't list, read or
-//! change them. The caller gives them their names when all are complete.
+//! Copies restored collections into *staged* collections of the running replica set. A staged collection is
+//! temporary, and users can't list, read or change it. The caller renames the staged collections once all are
+//! complete.
 //!
 //! Invariant: all entries of a restore are proposed in one term. The next leader drops the staged collections of earlier terms.
 
@@ -32,7 +33,7 @@ use crate::record::RAFT_LIMIT;
 /// The time limit of one log entry of a restore.
 pub(crate) const ENTRY_LIMIT: Duration = Duration::from_secs(60);
 
-/// A staged collection.
+/// A temporary collection that a restore fills, and renames at the end.
 #[derive(Clone)]
 pub(crate) struct Staged {
     pub(crate) database: DatabaseId,
@@ -71,7 +72,7 @@ impl Staging {
         }
     }
 
-    /// Writes one piece to the replica set.
+    /// Writes one piece of a restored collection to the replica set.
     pub(crate) async fn add(&mut self, piece: Piece) -> Result<()> {
         match piece {
             Piece::Collection { database, name, definition } => {
@@ -84,7 +85,7 @@ impl Staging {
         Ok(())
     }
 
-    /// Drops the staged collections, now or as soon as their databases take writes.
+    /// Drops the staged collections. A collection whose database takes no writes now is dropped later.
     pub(crate) async fn discard(&mut self) {
         for Staged { database, temporary_name, .. } in std::mem::take(&mut self.collections) {
             let collection = DropCollection { database_id: database.0, name: temporary_name };
@@ -92,7 +93,7 @@ impl Staging {
         }
     }
 
-    /// The id of the database `name`, which is created if it doesn't exist.
+    /// Returns the id of the database `name`, and creates the database if necessary.
     pub(crate) async fn database_or_new(&self, name: &str) -> Result<DatabaseId> {
         let database = self
             .write(|mut write| {
@@ -100,7 +101,8 @@ impl Staging {
                 async move { write.database_or_new(&name).await }
             })
             .await?;
-        // Otherwise a change of the patterns during the restore would let the tenant's documents leave the tenant's key.
+        // The database must belong to the restored tenant. Otherwise a change of the tenant's patterns during
+        // the restore would store the tenant's documents outside the tenant's key.
         if self.whole_tenant.is_some()
             && self.serving.engine.databases().tenant_of(database) != self.whole_tenant
         {
@@ -142,7 +144,7 @@ impl Staging {
             collection,
             documents,
             ordered: true,
-            // The documents may be older than the validator.
+            // Skip validation, because the documents may be older than the collection's validator.
             bypass_validation: true,
             ids_ms: 0,
             ids_number: 0,
@@ -187,8 +189,9 @@ impl Staging {
         self.put(Action::ChangeSearchIndexes(create)).await
     }
 
-    /// The specification with which to create `index`. A TTL index would delete old documents before anybody has seen them, so it loses
-    /// its expiry unless the restore keeps expiries.
+    /// Returns the specification with which to create `index`. Removes `expireAfterSeconds` unless
+    /// `keeps_expiry` is set, because a TTL index would delete old restored documents before anybody has seen
+    /// them.
     fn specification(&mut self, index: &Bytes) -> Bytes {
         let mut specification = Document::from_reader(index.as_ref()).unwrap_or_default();
         if self.keeps_expiry || specification.remove("expireAfterSeconds").is_none() {
@@ -198,7 +201,7 @@ impl Staging {
         specification.to_vec().map_or_else(|_| index.clone(), Into::into)
     }
 
-    /// Proposes one log entry, and waits until it is applied.
+    /// Proposes `action` as one log entry, and waits until the entry is applied.
     pub(crate) async fn put(&self, action: Action) -> Result<()> {
         self.write(move |mut write| {
             let action = action.clone();
@@ -212,7 +215,8 @@ impl Staging {
         .await
     }
 
-    /// Runs a write in this restore's term. While the clients' writes overload the member, it waits and retries.
+    /// Runs a write, which fails if this restore's term has ended. Retries for up to [`ENTRY_LIMIT`] while
+    /// the member is overloaded.
     async fn write<T, F>(&self, run: impl Fn(Write) -> F + Send + Sync) -> Result<T>
     where
         T: Send + 'static,

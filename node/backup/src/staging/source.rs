@@ -12,10 +12,11 @@ use tokio_util::sync::CancellationToken;
 use super::indexes::{LateIndexes, take_late};
 use crate::error::Result;
 
-/// Most documents in one log entry, so that applying the entry delays no other write for long.
+/// The most documents in one log entry of a restore, so that applying the entry delays no other write for
+/// long.
 const MAX_DOCUMENTS: usize = 2000;
 
-/// Pieces that are read ahead of the one that is being staged.
+/// The most pieces that the reading thread queues ahead of the staging task.
 const QUEUED_PIECES: usize = 2;
 
 /// A part of a restored collection.
@@ -24,11 +25,11 @@ pub(crate) enum Piece {
     Collection { database: String, name: String, definition: Box<CollectionDefinition> },
     /// Documents of the collection that was begun last.
     Documents(Vec<Bytes>),
-    /// The remaining indexes of that collection, if it has any.
+    /// The remaining indexes of the collection that was begun last. Sent only if there are any.
     LateIndexes(LateIndexes),
 }
 
-/// The end of a channel of pieces that belongs to the thread with the scratch directory.
+/// The sending end of a channel of pieces, used by the thread that reads the scratch directory.
 pub(crate) struct PieceSender {
     channel: mpsc::Sender<Piece>,
     cancel: CancellationToken,

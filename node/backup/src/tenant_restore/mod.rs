@@ -31,7 +31,8 @@ use crate::calls::leading;
 use crate::error::{Result, refuse};
 use crate::record::{self, require_store};
 
-/// Orders a restore. If the same order is queued or running, returns that restore instead.
+/// Queues the restore of a tenant. If an identical request is already queued or running, returns that restore
+/// instead.
 ///
 /// # Errors
 /// This member doesn't lead, backups are not set up, the request is invalid, or the tenant can't be restored in its state.

@@ -1,4 +1,5 @@
-//! The replicated list of tenants' restores: those that wait or run, and the last finished ones.
+//! The replicated queue of tenant restores. The queue has the waiting and running jobs, and the most recently
+//! finished jobs.
 
 use coffer_proto::internal::v1::{TenantRestoreJob, TenantRestoresRecord};
 use coffer_proto::v1::TenantRestore;
@@ -13,13 +14,15 @@ use crate::record::RAFT_LIMIT;
 
 const RECORD: &str = "tenant-restores";
 
-/// With the longest names and failures, this many jobs fit into a system record.
+/// The most jobs in the queue. This many jobs fit into a system record even with the longest names and
+/// failure messages.
 const MAX_JOBS: usize = 64;
 
-/// Most jobs that wait or run.
+/// The most jobs that can be waiting or running at a time.
 const MAX_UNFINISHED: usize = 32;
 
-/// The jobs in this member's state, and the revision that a compare-and-set of their record must expect.
+/// Reads the jobs from this member's applied state. Also returns the revision that a compare-and-set of the
+/// queue must expect.
 pub(super) fn read(serving: &Serving) -> Result<(Vec<TenantRestoreJob>, Expect)> {
     let Some(stored) = serving.engine.system().record(SystemKind::Backup, RECORD)? else {
         return Ok((Vec::new(), Expect::Absent));
@@ -55,7 +58,8 @@ pub(super) fn is_unfinished(job: &TenantRestoreJob) -> bool {
     job.restore.as_ref().is_some_and(|restore| restore.finished_ms == 0)
 }
 
-/// Gives a job its id and adds it, unless the same order is unfinished. Returns the restore, and whether it is new.
+/// Assigns an id to `job` and appends the job to the queue. Returns the restore, and whether the restore is
+/// new: if the tenant has an unfinished job with the same request, returns that job's restore instead.
 pub(super) fn enter(
     jobs: &mut Vec<TenantRestoreJob>,
     job: TenantRestoreJob,
@@ -79,7 +83,8 @@ pub(super) fn enter(
     }
     let last_id = jobs.last().and_then(|last| last.restore.as_ref()).map_or(0, |last| last.id);
     restore.id = (last_id + 1).max(restore.ordered_ms.unsigned_abs());
-    // Jobs finish in their order, and only half of them can be unfinished, so the oldest ones are finished.
+    // Evicting the oldest jobs loses no unfinished job: jobs finish in queue order, and at most half of a
+    // full queue is unfinished.
     jobs.drain(..jobs.len().saturating_sub(MAX_JOBS - 1));
     jobs.push(TenantRestoreJob { restore: Some(restore.clone()), ..job });
     Ok((restore, true))

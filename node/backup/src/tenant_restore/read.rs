@@ -1,4 +1,5 @@
-//! Takes a tenant's databases out of the backups.
+//! Reads a tenant's databases from the backups into a scratch directory, and sends their collections to the
+//! staging task.
 
 use coffer_archive::{ArchiveError, Target};
 use coffer_keyring::{DatabaseId, TenantId};
@@ -13,10 +14,11 @@ use crate::record;
 use crate::scratch::{Scratch, ScratchHost};
 use crate::staging::PieceSender;
 
-/// A tenant's databases as they were at one moment, without the copies that restores had made beside them.
+/// A tenant's databases as of one moment, in a scratch directory. Leaves out the copies that earlier restores
+/// had made beside the tenant's databases.
 pub(super) struct PastState {
     scratch: Scratch,
-    /// Each database with the name that it is restored under.
+    /// The id of each database in the scratch directory, and the name to restore the database under.
     pub(super) databases: Vec<(DatabaseId, String)>,
     pub(super) log_index: u64,
 }
@@ -37,11 +39,13 @@ impl PastState {
         let plan = catalog.plan(target)?;
         let chain = plan.chain.open(&backups.cmks(&record))?.with_tenant_keys(secret_opener(live));
         let scratch = Scratch::on_host(&live.databases().temporary_dir(), Some(host))?;
-        // A database is the tenant's by its owner at that time, because the tenant's patterns may have changed since.
+        // Select databases by their owner at the restored moment, because the tenant's patterns may have
+        // changed since.
         let is_own = |id: DatabaseId, owner: Option<TenantId>| {
             owner.map_or_else(|| tenant.converted_databases.contains(&id.0), |owner| owner.0 == tenant.id)
         };
-        // Release 0.2.0 has not listed the databases that it converted, so only their names show them in an earlier backup.
+        // Release 0.2.0 did not list the databases that it converted. In a backup from before such a
+        // conversion, only the name shows that a database may be the tenant's.
         let may_be_own = |id: DatabaseId, name: &str, owner: Option<TenantId>| {
             is_own(id, owner) || (owner.is_none() && TenantRecords::covers(tenant, name))
         };
@@ -81,7 +85,8 @@ impl PastState {
         Ok(state)
     }
 
-    /// Checks that each database can be restored under its own name.
+    /// Checks that each database with collections can be restored in place: the tenant's patterns must still
+    /// cover the name, and no restored copy may have taken the name.
     fn check_names(&self, live: &Engine, tenant: &TenantRecord) -> Result<()> {
         for (id, name) in &self.databases {
             let why = if !TenantRecords::covers(tenant, name) {
@@ -101,7 +106,7 @@ impl PastState {
         Ok(())
     }
 
-    /// Sends all collections, and deletes the scratch directory. Blocks.
+    /// Sends the collections of all databases to `pieces`, and then deletes the scratch directory. Blocks.
     pub(super) fn send(self, live: &Engine, pieces: &PieceSender) -> Result<()> {
         for (id, to_database) in &self.databases {
             self.with_collections(*id, live, |collections| {

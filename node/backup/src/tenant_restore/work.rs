@@ -1,4 +1,4 @@
-//! The leader's part of tenants' restores.
+//! Runs the queued tenant restores on the leader.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -43,7 +43,8 @@ struct Attempt<'a> {
     copies: NewCopies,
 }
 
-/// Carries out the queued restores one at a time. Between them, it frees the names of copies that were dropped.
+/// Runs the queued tenant restores one at a time. Between restores, frees the names of copies that were
+/// dropped.
 pub(crate) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> Infallible {
     let mut changes = serving.engine.system().changes();
     loop {
@@ -158,18 +159,21 @@ impl<'a> Attempt<'a> {
         let tenant = self.tenant()?;
         check_state(&tenant, self.serving.now_ms())?;
         if self.replaces_data(&tenant) {
-            // The switch needs this too, but a restore that can't be undone should fail before the copy.
+            // The switch ships the log again. Shipping here too makes a restore that could not be undone fail
+            // before any data is copied.
             self.back_up_present_state().await?;
         } else {
             self.ship_target().await?;
         }
         let tenant = self.bring_back(tenant).await?;
         if let Err(error) = self.stage(&tenant).await {
-            // An erasure cancels the copy, and is the better explanation then.
+            // An erasure cancels the staging. Report the erasure in that case, which explains more than the
+            // cancellation does.
             self.check_wanted(&tenant.name)?;
             return Err(error);
         }
-        // The next leader reports these numbers if it finds the switch done.
+        // Save the counts before the switch, so that the next leader can report them if the switch is already
+        // applied.
         self.save().await?;
         self.switch(&tenant).await
     }
@@ -204,13 +208,15 @@ impl<'a> Attempt<'a> {
         sent.await.map_err(|_| ArchiveError::Cancelled)?
     }
 
-    /// The chains that have a backup and get the log. Only these can restore the present state.
+    /// Returns the ids of the open chains that have a backup. Only these chains can restore the present
+    /// state.
     fn current_chains(&self) -> Result<Vec<u64>> {
         let record = record::read(&self.serving.engine)?;
         Ok(open_chains(&record).filter(|(_, open)| open.backups > 0).map(|(chain, _)| chain.id).collect())
     }
 
-    /// Ships the log, because the target may be later than the last shipment. Only the latest state can't do without that.
+    /// Ships the log, because the target may be later than the last shipment. A failed shipment is an error
+    /// only if the target is the latest state, which would silently lack the last writes.
     async fn ship_target(&self) -> Result<()> {
         if self.current_chains()?.is_empty() {
             return Ok(());
@@ -226,7 +232,8 @@ impl<'a> Attempt<'a> {
         let before = self.current_chains()?;
         if !before.is_empty() {
             let shipped = self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await;
-            // A closed chain never reopens, so one that is open before and after the shipment has received the shipment.
+            // A closed chain never reopens, so a chain that is open before and after the shipment has
+            // received the shipment.
             if self.current_chains()?.iter().any(|chain| before.contains(chain)) {
                 return Ok(shipped?.index);
             }
@@ -236,7 +243,8 @@ impl<'a> Attempt<'a> {
         ))
     }
 
-    /// Gives a removed tenant its key and its names again. Its requests stay refused until its data is back.
+    /// Reverts the removal of `tenant`, and marks the tenant as returning. The tenant's requests stay refused
+    /// until the data is restored. Does nothing for a tenant that is not removed.
     async fn bring_back(&self, tenant: TenantRecord) -> Result<TenantRecord> {
         if !tenant.is_removed {
             return Ok(tenant);
@@ -271,7 +279,7 @@ impl<'a> Attempt<'a> {
         Ok(store::edit(self.serving, &tenant, end).await.map(drop)?)
     }
 
-    /// Gives the staged collections their names, by one log entry for all databases.
+    /// Renames the staged collections of all databases to their final names, atomically in one log entry.
     async fn switch(&self, tenant: &TenantRecord) -> Result<()> {
         let mut staged = BTreeMap::<_, Vec<_>>::new();
         for collection in &self.staging.collections {

@@ -61,7 +61,8 @@ pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> In
     }
 }
 
-/// Runs a job until the returned guard is dropped. The outcome stays in this member's report, where any leader can ask for it.
+/// Runs `job` until the returned guard is dropped. The outcome stays in this member's report, where any
+/// leader can fetch it.
 fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, job: JobRecord) -> DropGuard {
     let cancel = backups.member.draining().child_token();
     *lock(&backups.report) = ReportBackupResponse { job: job.id, attempt: job.attempt, ..Default::default() };
@@ -69,7 +70,7 @@ fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, j
     let backups = backups.clone();
     let stopped = cancel.clone();
     tokio::spawn(async move {
-        tracing::info!(id = job.id, test = job.test, full = job.full, "working on a backup");
+        tracing::info!(id = job.id, test = job.test, full = job.full, "starting a backup job");
         let mut untested_databases = 0;
         let result = match job.test {
             true => rehearse::rehearse(pace, record).await.map(|passed| {
@@ -113,7 +114,7 @@ pub(crate) async fn keep_keys(backups: &Arc<Backups>, serving: &Serving) -> Infa
         match blocking(open).await {
             Ok(()) => drop(changes.changed().await),
             Err(error) => {
-                tracing::debug!(%error, "can't open a chain of backups yet");
+                tracing::debug!(%error, "failed to unwrap the key of an open backup chain; will retry");
                 sleep(KEY_RETRY).await;
             }
         }

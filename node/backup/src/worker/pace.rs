@@ -1,4 +1,4 @@
-//! Keeps a job from competing with the member's clients.
+//! Throttles a backup or a restore test, so that the job doesn't compete with the member's clients.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,20 +10,21 @@ use tokio_util::sync::CancellationToken;
 use crate::backups::{Backups, lock};
 use crate::error::{Result, blocking};
 
-/// A job checks its speed and the member's load after each *step* of this many bytes.
+/// The size of a *step*, in bytes. A job checks its speed and the member's load after each step.
 const STEP_BYTES: u64 = 1 << 20;
 
-/// Committed entries that a member may have left to apply before its job pauses.
+/// The most committed entries that the member may have left to apply. With a larger lag, the job pauses.
 const MAX_LAG: u64 = 5000;
 
-/// The longest sleep before a job checks whether it was cancelled.
+/// The longest time that a job sleeps between two checks for cancellation.
 const MAX_SLEEP: Duration = Duration::from_millis(100);
 
-/// A job that had to wait for a processor pauses for this many times as long as it has waited. With only its low priority, a job still
-/// costs the writes of a saturated member a sixth of their rate.
+/// The ratio of a job's pause to the time that the job has waited for a CPU. Low thread priority alone is not
+/// enough: the job would still cost a saturated member a sixth of its write rate.
 const YIELD_FACTOR: u32 = 16;
 
-/// The longest pause of one step for busy processors, so that a backup also finishes on a member that is always busy.
+/// The longest pause per step for CPU contention, so that a backup also finishes on a member that is always
+/// busy.
 const MAX_YIELD: Duration = Duration::from_millis(80);
 
 /// Limits the speed of one job, and gives the job access to its member.
@@ -33,7 +34,7 @@ pub(super) struct Pace {
     pub(super) cancel: CancellationToken,
     step_began: Instant,
     step_bytes: u64,
-    /// [`time_runnable`] at the end of the last step.
+    /// The value of [`time_runnable`] at the end of the last step.
     runnable: Duration,
 }
 
@@ -88,13 +89,15 @@ fn time_runnable() -> Duration {
     Duration::from_nanos(stats.split(' ').nth(1).and_then(|nanos| nanos.parse().ok()).unwrap_or(0))
 }
 
-/// Runs `work` on a thread of low priority. The thread is new, because an unprivileged thread can't raise its priority again.
+/// Runs `work` on a new thread of low priority. A pooled thread can't be used, because an unprivileged thread
+/// can't raise its priority again afterwards.
 pub(crate) async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     blocking(|| {
         let thread = std::thread::Builder::new().name("backup".to_owned()).spawn(|| {
-            // On Linux this is the priority of the thread and of those that it starts (setpriority(2), "BUGS").
+            // On Linux this call sets the priority of the calling thread only, and threads started from here
+            // inherit that priority (setpriority(2), "BUGS").
             #[cfg(target_os = "linux")]
             let _ = rustix::process::setpriority_process(None, 19);
             coffer_storage::on_wiped_stack(work)

@@ -1,4 +1,5 @@
-//! Tests the newest backup: restores it with its log, and compares the result with this member's own data.
+//! The restore test: restores the newest backup with its log, and compares the result with this member's own
+//! data.
 //!
 //! Each live database is hashed first, and then replayed up to the last write that its hash includes. So the test needs no
 //! view of all databases at once, and room only for the largest.
@@ -17,22 +18,25 @@ use crate::error::{BackupError, Result, blocking};
 use crate::replay::replay;
 use crate::scratch::{Scratch, ScratchHost};
 
-/// Small databases are restored together up to this size, since each group reads the log again.
+/// The size up to which small databases are restored together as a group. Grouping saves time, because each
+/// group reads the log again.
 const GROUP_BYTES: u64 = 1 << 30;
 
-/// Groups are made larger than [`GROUP_BYTES`] if there would be more than this many, as far as a quarter of the free disk space allows.
+/// The number of groups above which groups grow beyond [`GROUP_BYTES`], as far as a quarter of the free disk
+/// space allows.
 const MAX_GROUPS: u64 = 16;
 
 /// How long the log may take to be shipped and listed.
-const SHIPPING: Duration = Duration::from_secs(60);
+const SHIPPING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pause between two checks of how far the log is shipped.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A test that has found nothing wrong.
+/// The result of a restore test that has found nothing wrong.
 pub(super) struct PassedTest {
     pub(super) backup: u64,
-    /// The databases of locked tenants. Their objects are complete, but their documents could not be compared.
+    /// The number of databases of locked tenants. The objects of these databases are complete, but the
+    /// documents could not be compared.
     pub(super) untested_databases: u64,
 }
 
@@ -197,7 +201,7 @@ fn note_locked(live: &Engine, id: DatabaseId, locked: &mut BTreeSet<DatabaseId>)
 fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Catalog> {
     let backups = &pace.backups;
     let newest = record.newest.as_ref().map_or(0, |backup| backup.id);
-    let deadline = Instant::now() + SHIPPING + backups.limits.ship_interval;
+    let deadline = Instant::now() + SHIPPING_TIMEOUT + backups.limits.ship_interval;
     while *backups.shipped_index.borrow() < index {
         if Instant::now() > deadline {
             return Err(ArchiveError::Refused("the log is not being shipped".to_owned()).into());
@@ -210,7 +214,7 @@ fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Cat
         if catalog.plan(Target::Index(index)).is_ok_and(|plan| plan.backup.id == newest) {
             return Ok(catalog);
         }
-        if pause > SHIPPING / 4 {
+        if pause > SHIPPING_TIMEOUT / 4 {
             let why = format!("the store lacks backup {newest}, or a part of its log before index {index}");
             return Err(catalog.problems.into_iter().next().map_or(BackupError::Differs(why), Into::into));
         }

@@ -50,7 +50,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
     };
     in_background(move || {
         let chain = pace.backups.chain(&record, job.chain)?.until(pace.cancel.clone());
-        // An earlier attempt may have finished without a leader hearing of it.
+        // An earlier attempt may have stored the backup without any leader recording the outcome.
         if ManifestHead::read(chain.place(), job.id)?.is_none() {
             let open = open_chains(&record).find(|(chain, open)| chain.id == job.chain && open.backups > 0);
             let previous = open.map(|(_, open)| Manifest::read(&chain, open.last_backup)).transpose()?;
@@ -77,12 +77,13 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
 /// The wraps of tenants' keys, which a backup leaves out of its admin database, so that they can be destroyed later.
 struct DetachedWraps<'a> {
     chain: &'a Chain,
-    /// Whether all wraps are left out. If not, a member of release 0.2.0 may have to read the backup, so the records that such a member has
-    /// written keep their wraps.
+    /// Whether all wraps are left out of the backup. If false, a member of release 0.2.0 may have to read the
+    /// backup, so the records that such a member has written keep their wraps.
     takes_all: bool,
     /// The records whose wraps were left out, each with its wrap and its revision.
     taken: Vec<(TenantRecord, u64)>,
-    /// Users' `customData`, which is left out for the same reason. `None` while release 0.3.0 may have to read the backup.
+    /// The users' `customData`, which is stored in separate objects so that an erasure can destroy the data
+    /// later. `None` while release 0.3.0 may have to read the backup.
     custom_data: Option<Vec<DetachedCustomData>>,
 }
 
@@ -103,7 +104,7 @@ impl DetachedWraps<'_> {
         Some(rest)
     }
 
-    /// Stores the wraps that the chain lacks, as objects of their own.
+    /// Stores the detached wraps and `customData` that the chain lacks, as separate objects.
     fn store(self, pace: &mut Pace) -> Result<()> {
         self.chain.complete_custom_data(self.custom_data.unwrap_or_default())?;
         if self.taken.is_empty() {
@@ -136,12 +137,13 @@ fn write(
     for database in view.databases()? {
         let id = database.id;
         match write_database(pace, view, &mut writer, database, &mut wraps) {
-            // While a member closes, all its databases are gone, the admin database too.
+            // Leave out a database that was dropped during the backup. A closing member reports all databases
+            // as missing, but then `view.databases()` fails too, because the admin database is gone.
             Err(BackupError::Storage(StorageError::DatabaseNotFound(_)))
                 if engine.databases().name(id).is_none() && view.databases().is_ok() =>
             {
                 head.left_out += 1;
-                // The drop may still be under way.
+                // The entry that drops the database may not be published yet, so count one more index.
                 head.whole_index = engine.databases().published_index() + 1;
                 head.whole_ms = engine.now_ms();
             }

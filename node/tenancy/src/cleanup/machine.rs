@@ -33,7 +33,8 @@ pub(crate) enum Phase {
     Converted,
     /// An erasure has taken the keys out of the record. The users go first, so that the cleanup also destroys their records.
     DroppingUsers,
-    /// The record lacks the former keys, and the leader has yet to note from which log index on.
+    /// The former keys are gone from the tenant's record, and the leader has yet to record the log index of
+    /// that change.
     Ordered,
     /// The leader is storing the keys of the converted databases under the conversion's secret, in the chains from before the conversion.
     Sealing,
@@ -43,7 +44,7 @@ pub(crate) enum Phase {
     Complete,
 }
 
-/// What the leader has observed.
+/// An observation of the leader that can advance a cleanup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event<'a> {
     /// The ledger may have changed.
@@ -92,7 +93,8 @@ pub(crate) fn pending_places<'a>(tenant: &TenantRecord, ledger: &'a Ledger) -> V
     ledger.holders_of(tenant).filter(|place| is_open(place) && !is_settled(cleanup, &place.id)).collect()
 }
 
-/// A copy of `tenant` whose cleanup has taken in the present `ledger`. Reports use this, so they don't depend on the leader's next round.
+/// Returns a copy of `tenant` whose cleanup is updated from the current `ledger`. Reports use this copy, so
+/// that they needn't wait for the leader's next round.
 pub(crate) fn reviewed(tenant: &TenantRecord, ledger: &Ledger, now_ms: i64) -> TenantRecord {
     let mut tenant = tenant.clone();
     step(&mut tenant, Event::LedgerRead, ledger, now_ms);

@@ -1,4 +1,5 @@
-//! Has a tenant's former keys destroyed in every place of the ledger. `machine` decides, and this file does the leader's I/O.
+//! Drives the *cleanup* of a tenant, which destroys the tenant's former keys in every place of the ledger.
+//! `machine` makes the decisions, and this module does the leader's I/O.
 
 pub(crate) mod machine;
 mod restored;
@@ -28,14 +29,16 @@ use crate::{next_round, note_failure};
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_mins(15);
 
-/// Most tenants in one sweep, during which nothing else changes the stores.
+/// The most tenants in one sweep. A sweep of the stores in use holds the lock on the stores, so other work on
+/// the stores waits meanwhile.
 const TENANTS_PER_SWEEP: usize = 64;
 
-/// Starts cleanups, has the members shred, and takes in attestations. Never returns.
+/// Starts cleanups, orders the members to shred former keys, and applies attestations. Never returns.
 pub(crate) async fn on_members(backups: &Backups, serving: &Serving) -> Infallible {
     loop {
         let records = next_round(serving).await;
-        // Only the tenants with work are kept. A version of all records would keep erased keys in memory, which holds up the shredding.
+        // Keep only the tenants with work. Holding the snapshot of all records would keep erased keys in
+        // memory, which delays the shredding.
         let has_work = |tenant: &TenantRecord| !matches!(phase(tenant), Phase::Idle | Phase::Complete);
         let unfinished = Vec::from_iter(records.all().filter(|(tenant, _)| has_work(tenant)).cloned());
         drop(records);
@@ -64,7 +67,8 @@ async fn follow_members(
     for (tenant, revision) in unfinished {
         let event = match phase(tenant) {
             Phase::Converted => Event::ConversionEnded { last_chain: last_backup_id(serving)? },
-            // The entry that has ordered a cleanup can't know its own index.
+            // The log entry that ordered the cleanup couldn't contain its own index, so the record's revision
+            // supplies the index now.
             Phase::Ordered => Event::Started { log_index: *revision, last_job: last_backup_id(serving)? },
             _ => Event::MembersReported(&shredded),
         };
@@ -94,8 +98,9 @@ async fn set_shredding_order(serving: &Serving, log_index: Option<u64>) -> Resul
     Ok(())
 }
 
-/// Applies `event`, which was observed for the record `seen`, to the tenant's replicated record. Drops the event if another cleanup or
-/// another conversion has begun since. `seen_ledger` only tells whether anything would change.
+/// Applies `event`, which was observed for the record `seen`, to the tenant's replicated record. Drops the
+/// event if another cleanup or conversion has begun since. `seen_ledger` is used only to skip a write that
+/// would change nothing.
 async fn commit(
     backups: &Backups,
     serving: &Serving,
@@ -130,7 +135,7 @@ async fn commit(
     Ok(())
 }
 
-/// Tells one cleanup from all others.
+/// Identifies one cleanup of one tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct CleanupId {
     tenant_id: u64,
@@ -151,7 +156,8 @@ struct Backoff {
     next: Instant,
 }
 
-/// Sweeps the stores for the cleanups that wait for them. Never returns.
+/// Sweeps the backup stores for each cleanup that still waits for a store, with a backoff per cleanup. Never
+/// returns.
 pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
     let mut backoffs = HashMap::<Option<CleanupId>, Backoff>::new();
     let mut ledger_revision = 0;
@@ -168,9 +174,10 @@ pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> Inf
         if due.is_empty() {
             continue;
         }
-        // `on_members` reports a ledger that can't be read or stored.
+        // Skip this round if the ledger can't be read or stored. `on_members` logs that failure.
         let Ok(ledger) = ledger::update(backups, serving).await else { continue };
-        // An attestation can be what a predecessor's store has waited for.
+        // Retry at once after a change of the ledger, because a new attestation can unblock the sweep of a
+        // predecessor's store.
         if std::mem::replace(&mut ledger_revision, ledger.revision()) != ledger.revision() {
             backoffs.clear();
         }
