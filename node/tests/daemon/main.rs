@@ -12,3 +12,6 @@ mod process;
 mod refusals;
 mod sealing;
 mod stopping;
+
+// The package's build script wraps `free` in every program, and this crate has the wrapper.
+use coffer_storage as _;
