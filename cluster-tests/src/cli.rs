@@ -41,6 +41,12 @@ impl Cli {
         Self { program, endpoints, input: Vec::new(), environment }
     }
 
+    /// Runs another build of `coffer`, such as that of another release.
+    pub fn program(mut self, program: PathBuf) -> Self {
+        self.program = program;
+        self
+    }
+
     /// Sets an environment variable.
     pub fn env(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
         self.environment.push((name, value.into()));

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
 use bson::doc;
-use coffer_client::tenants::CreateTenantRequest;
+use coffer_client::tenants::{CreateTenantRequest, is_erased};
 use coffer_client::{Client, CountOptions, Isolation};
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
@@ -16,6 +16,8 @@ use tonic::Code;
 
 use super::thief::{Guise, Thief};
 use super::{SOON, nothing_failed, restart, run};
+use crate::tenants::erasure::{until_pending, verify_receipt};
+use crate::tenants::{set_rule, until_details};
 
 /// The databases of each transaction.
 const DATABASES: [&str; 2] = ["north", "south"];
@@ -185,6 +187,43 @@ async fn an_upgrade_that_holds_the_release_goes_back_with_all_data() -> anyhow::
     member.set_program(released.cofferd.clone());
     member.set_environment(Vec::new());
     ensure!(member.start_refused(74, SOON).await?.contains("later release"));
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
+async fn both_releases_verify_each_others_receipts_and_the_ledger_finds_a_member_that_the_release_has_removed()
+-> anyhow::Result<()> {
+    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
+    let released = Binaries::in_dir(Path::new(&dir))?;
+    let current = Binaries::find()?;
+    let mut cluster = ClusterBuilder::new("upgrade-receipts").programs(released.clone()).start().await?;
+    if cluster.member(1).status().await?.version != "0.3.0" {
+        eprintln!("only release 0.3.0 has receipts and no ledger");
+        return cluster.finish();
+    }
+    set_rule(&cluster).await?;
+    let client = cluster.client()?;
+    client.database("acme_shop").collection("c").insert_one(doc! {}).await?;
+    client.admin().remove_member(3).await?;
+    cluster.member_mut(3).kill();
+    cluster.forget(3);
+    client.tenants().erase("acme", Some(0)).await?;
+    until_details(&cluster, "acme", is_erased).await?;
+    verify_receipt(&cluster, &cluster.cli().program(current.coffer.clone())).await?.succeeded()?;
+
+    for id in cluster.ids() {
+        restart(&mut cluster, id, |member| member.set_program(current.cofferd.clone())).await?;
+    }
+    until_pending(&cluster, "acme", "member 3").await?;
+    let released_cli = cluster.cli().program(released.coffer.clone());
+    verify_receipt(&cluster, &released_cli).await?.ended_with(1)?;
+    let places = client.tenants().places(Some("acme")).await?;
+    let removed = places.iter().find(|place| place.member_id == 3).context("the ledger lacks member 3")?;
+    client.tenants().attest(&removed.id, "Operations", "wiped").await?;
+    until_details(&cluster, "acme", is_erased).await?;
+    let verified = verify_receipt(&cluster, &released_cli).await?.succeeded()?.stdout;
+    ensure!(verified.contains("lists as attested") && verified.contains("can't be known"), "{verified}");
     cluster.finish()
 }
 

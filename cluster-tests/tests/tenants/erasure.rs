@@ -3,6 +3,7 @@
 
 use bson::doc;
 use coffer_client::tenants::is_erased;
+use coffer_cluster_tests::cli::{Cli, CliOutput};
 use coffer_cluster_tests::{Cluster, wait_for};
 
 use super::{
@@ -86,4 +87,48 @@ async fn no_restore_brings_back_an_erased_tenant_or_frees_its_names() -> anyhow:
     insert(&cluster, "shop", vec![doc! {}]).await?;
     assert_eq!(count(&cluster, "shop").await?, Ok(1));
     cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_attests_a_removed_member_and_the_receipt_says_so() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-erasure-attested").start().await?;
+    set_rule(&cluster).await?;
+    insert(&cluster, "acme_shop", marked(0..10)).await?;
+    let removed = cluster.leader().await? % 3 + 1;
+    cluster.member_mut(removed).kill();
+    run(&cluster, &["member", "remove", &removed.to_string(), "--yes"]).await?;
+    cluster.forget(removed);
+    erase(&cluster, "acme").await?;
+    until_pending(&cluster, "acme", "wipe its disk").await?;
+
+    let listed = cluster.cli().json(&["tenant", "places", "acme"]).await?;
+    let places = listed["places"].as_array().unwrap();
+    let id = |is_removed: bool| {
+        let place = places.iter().find(|place| (place["member_id"] == removed) == is_removed).unwrap();
+        place["id"].as_str().unwrap()
+    };
+    let attest = async |places: &[&str]| {
+        let options = ["--by", "Head of Operations", "--statement", "disk shredded, ticket 4711", "--yes"];
+        cluster.coffer(&[&["tenant", "attest"], places, &options].concat()).await
+    };
+    for (wrong, advice) in [(id(false), "still uses"), ("member/9", "no place")] {
+        let refused = attest(&[id(true), wrong]).await?;
+        assert!(refused.status != 0 && refused.stderr.contains(advice), "{refused:?}");
+    }
+    assert!(run(&cluster, &["tenant", "show", "acme"]).await?.contains(&format!("{} is pending", id(true))));
+    attest(&[id(true)]).await?.succeeded()?;
+    until_details(&cluster, "acme", is_erased).await?;
+
+    let verified = verify_receipt(&cluster, &cluster.cli()).await?.succeeded()?.stdout;
+    assert!(verified.contains("by Head of Operations, and not verified"), "{verified}");
+    cluster.finish()
+}
+
+/// Saves the receipt of the tenant acme and its public key, and has the command line `verifier` check them.
+pub(crate) async fn verify_receipt(cluster: &Cluster, verifier: &Cli) -> anyhow::Result<CliOutput> {
+    let [file, key] =
+        ["receipt.json", "coffer.pem"].map(|name| cluster.folder().join(name).display().to_string());
+    std::fs::write(&file, run(cluster, &["tenant", "receipt", "acme"]).await?)?;
+    std::fs::write(&key, run(cluster, &["tenant", "receipt-key"]).await?)?;
+    verifier.run(&["tenant", "verify-receipt", &file, "--public-key", &key]).await
 }

@@ -17,6 +17,7 @@ mod leadership;
 mod member;
 mod membership;
 mod mongo;
+mod offline;
 mod overload;
 mod peers;
 mod read_index;

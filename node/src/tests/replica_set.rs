@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use coffer_access::AccessSettings;
-use coffer_client::{Client, ClientOptions};
+use coffer_access::{AccessSettings, IdentityMode, TlsMode};
+use coffer_client::{Client, ClientOptions, Credentials};
 use coffer_disk::machine_disk;
 use coffer_keyring::ClusterId;
 use coffer_keyring::kms::local::LocalKmsAdmin;
@@ -16,6 +16,7 @@ use coffer_keys::cmk::Provider;
 use coffer_replica::{Limits, MemberState, PausePoint, PausePoints, Span};
 use coffer_storage::{Clock, Features};
 use coffer_testkit::SimDisk;
+use coffer_tls::{Authority, CA_FILE, Holder, MemberFiles, MemberTls};
 use openraft::async_runtime::watch::WatchReceiver;
 use tempfile::TempDir;
 
@@ -30,6 +31,12 @@ pub struct ReplicaSet {
     /// Declared before `folder`, so that the members are killed before their files are deleted.
     pub members: Vec<TestMember>,
     folder: TempDir,
+    /// The directory of the members' data directories and certificates. A restore of the whole replica set begins a new one.
+    home: PathBuf,
+    /// The data directory of each member that was ever started, by its replica set and its id.
+    pub directories: BTreeMap<(ClusterId, u64), PathBuf>,
+    /// Issues the certificates, if the members require logins.
+    authority: Option<Authority>,
     /// The customer key that members are started with.
     pub cmk: KeyName,
     /// The configuration of each member that starts from now on, apart from the member's id, address and directory.
@@ -138,6 +145,9 @@ impl ReplicaSet {
         Self {
             cluster,
             members: Vec::new(),
+            home: folder.path().to_owned(),
+            directories: BTreeMap::new(),
+            authority: None,
             folder,
             cmk,
             config,
@@ -150,10 +160,36 @@ impl ReplicaSet {
         }
     }
 
-    /// Starts the members 1 to `count`, and waits until they have founded the replica set and have a leader.
-    pub async fn elect(&mut self, count: u64) {
+    /// Makes the members that start from now on require TLS and logins. [`Self::client`] then logs in as `CN=operator`.
+    pub fn require_logins(&mut self) {
+        let authority = Authority::create(&self.home.join("certs"), self.cluster.as_str()).unwrap();
+        authority.issue(&Holder::Client("operator".to_owned()), None).unwrap();
+        self.authority = Some(authority);
+    }
+
+    /// Kills all members, and configures a new replica set of the members 1 to `count` with the same customer key. No member is started.
+    pub(super) fn configure_successor(&mut self, count: u64) {
+        self.members.clear();
+        self.addresses.clear();
+        self.access.clear();
+        self.cluster = ClusterId::generate();
+        self.config.cluster.id = self.cluster.to_string();
+        self.home = self.folder().join(self.cluster.as_str());
+        std::fs::create_dir(&self.home).unwrap();
+        self.configure_members(count);
+        if self.authority.is_some() {
+            self.require_logins();
+        }
+    }
+
+    fn configure_members(&mut self, count: u64) {
         self.config.cluster.members =
             (1..=count).map(|id| MemberAddress { id, address: self.address_of(id) }).collect();
+    }
+
+    /// Starts the members 1 to `count`, and waits until they have founded the replica set and have a leader.
+    pub async fn elect(&mut self, count: u64) {
+        self.configure_members(count);
         for id in 1..=count {
             self.launch(id).await;
         }
@@ -206,8 +242,24 @@ impl ReplicaSet {
 
     /// A driver that finds the leader, and retries across elections.
     pub fn client(&self) -> Client {
-        Client::connect(ClientOptions { deadline: TIMEOUT, ..ClientOptions::new(self.addresses.values()) })
-            .unwrap()
+        self.connect(match self.authority {
+            Some(_) => self.trust().certificate_file(self.home.join("certs/operator.pem")),
+            None => Credentials::default(),
+        })
+    }
+
+    /// A driver that logs in as a user of `admin`. The members must [require logins](Self::require_logins).
+    pub fn client_of(&self, user: &str, password: &str) -> Client {
+        self.connect(self.trust().password("admin", user, password))
+    }
+
+    fn trust(&self) -> Credentials {
+        Credentials::default().ca_file(self.home.join("certs").join(CA_FILE))
+    }
+
+    fn connect(&self, credentials: Credentials) -> Client {
+        let options = ClientOptions { deadline: TIMEOUT, ..ClientOptions::new(self.addresses.values()) };
+        Client::connect_with(options, credentials).unwrap()
     }
 
     /// Starts a member on an empty directory, or on the directory that the member had before, and waits until the member serves.
@@ -227,21 +279,55 @@ impl ReplicaSet {
 
     /// Starts a member without waiting for its boot, which needs answers from a majority.
     pub async fn launch(&mut self, id: u64) -> &TestMember {
-        let mut config = self.config.clone();
-        config.cluster.member_id = id;
-        config.listen.address = self.address_of(id);
-        config.storage.data_dir = self.data_dir(id);
+        let config = self.config_of(id);
+        self.directories.insert((self.cluster.clone(), id), self.data_dir(id));
         let offset = self.clock_offsets.entry(id).or_default().clone();
         let system = Clock::system();
         let host = Host {
             clock: Clock::new(move || system.now_ms() + offset.load(Ordering::Relaxed)),
             disk: self.disks.get(&id).map_or_else(machine_disk, |disk| Arc::new(disk.clone())),
-            access: self.access.get(&id).cloned().unwrap_or_default(),
+            access: self.access_of(id),
             pause_points: self.pause_points.clone(),
             process: Box::new(SharedProcess),
         };
         self.members.push(TestMember::start(config, host, self.thread_setup.clone()).await);
         self.members.last().unwrap()
+    }
+
+    /// The configuration that a member would be started with now.
+    pub(super) fn config_of(&mut self, id: u64) -> Config {
+        let mut config = self.config.clone();
+        config.cluster.member_id = id;
+        config.listen.address = self.address_of(id);
+        config.storage.data_dir = self.data_dir(id);
+        config
+    }
+
+    /// A member's settings for TLS and logins. Issues the member's certificate at its first start.
+    fn access_of(&mut self, id: u64) -> AccessSettings {
+        if let Some(authority) = self.authority.as_ref().filter(|_| !self.access.contains_key(&id)) {
+            let holder = Holder::Member { id, hosts: vec!["127.0.0.1".to_owned()] };
+            let certificate = authority.issue(&holder, None).unwrap();
+            let files = MemberFiles {
+                cluster: self.cluster.to_string(),
+                member: id,
+                ca: certificate.with_file_name(CA_FILE),
+                client_ca: certificate.with_file_name(CA_FILE),
+                member_certificate: certificate.clone(),
+                certificate,
+                crl: None,
+                subjects: BTreeMap::new(),
+            };
+            let settings = AccessSettings {
+                tls_mode: TlsMode::Require,
+                tls: Some(MemberTls::load(files).unwrap()),
+                identity_mode: IdentityMode::Require,
+                operators: vec!["CN=operator".to_owned()],
+                ..AccessSettings::default()
+            };
+            self.access.insert(id, settings);
+        }
+        self.access.get(&id).cloned().unwrap_or_default()
     }
 
     /// Gives a member another address, in the configuration of all members that start from now on. Returns that address.
@@ -255,7 +341,7 @@ impl ReplicaSet {
 
     /// A member's data directory.
     pub fn data_dir(&self, id: u64) -> PathBuf {
-        self.folder().join(id.to_string())
+        self.home.join(id.to_string())
     }
 
     fn address_of(&mut self, id: u64) -> String {

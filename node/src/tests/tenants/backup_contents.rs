@@ -10,7 +10,7 @@ use coffer_archive::{ArchiveError, Catalog, Chain, Cmks, LogReader, Manifest, Re
 use coffer_keyring::kms::KeyName;
 use coffer_keyring::kms::local::LocalKms;
 use coffer_keyring::secret::SecretArena;
-use coffer_keyring::{DatabaseId, KeyVersion, StagedKey, TenantId, TenantKey, WrappedTenantKey};
+use coffer_keyring::{ClusterId, DatabaseId, KeyVersion, StagedKey, TenantId, TenantKey, WrappedTenantKey};
 use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::log_entry::Payload;
@@ -48,30 +48,69 @@ pub fn is_open_table(path: &Path, keys: &[Vec<u8>]) -> bool {
 
 /// Whether one of the files has `marker`, as the file is or decrypted with one of `keys`.
 pub fn is_in_any(paths: &[PathBuf], keys: &[Vec<u8>], marker: &str) -> anyhow::Result<bool> {
+    Ok(readings(paths, keys)?.any(|(_, bytes)| has(&bytes, marker)))
+}
+
+/// The content of each file as it is, and as each of the `keys` that opens the file decrypts it.
+pub fn readings<'a>(
+    paths: &'a [PathBuf],
+    keys: &[Vec<u8>],
+) -> anyhow::Result<impl Iterator<Item = (&'a PathBuf, Vec<u8>)> + use<'a>> {
     let mut readers = Vec::new();
     for key in keys {
         let key = Arc::new(AnyVersion(key.as_slice().try_into()?));
         readers.push(Files::new(StorageOptions::new("").disk, Some(key)));
     }
-    for path in paths {
-        // The member may just have deleted it.
-        let Ok(mut bytes) = std::fs::read(path) else { continue };
-        if has(&bytes, marker) {
-            return Ok(true);
-        }
+    Ok(paths.iter().flat_map(move |path| {
+        // The member may just have deleted the file.
+        let mut contents = Vec::from_iter(std::fs::read(path).ok());
         for mut file in readers.iter().filter_map(|reader| reader.stream(path).ok()) {
-            // What precedes an error counts too.
-            for piece in bytes.chunks_mut(4096) {
-                if !file.read(piece).is_ok_and(|length| length > 0) {
-                    break;
-                }
+            let mut plain = Vec::new();
+            let mut piece = [0; 4096];
+            // The bytes before an error count too.
+            while let Ok(length @ 1..) = file.read(&mut piece) {
+                plain.extend_from_slice(&piece[..length]);
             }
-            if has(&bytes, marker) {
-                return Ok(true);
-            }
+            contents.push(plain);
+        }
+        contents.into_iter().map(move |bytes| (path, bytes))
+    }))
+}
+
+/// The keys of those `records` whose key is managed, or wrapped by a customer key that works now.
+pub async fn unwrap_keys(kms_dir: &Path, records: &[TenantRecord]) -> anyhow::Result<Vec<TenantKey>> {
+    let kms = LocalKms::open(kms_dir)?;
+    let mut keys = Vec::new();
+    let mut seen = BTreeSet::new();
+    for record in records.iter().filter(|record| !record.wrapped_key.is_empty()) {
+        if !seen.insert(record.wrapped_key.to_vec()) {
+            continue;
+        }
+        let wrapped = WrappedTenantKey {
+            key_material_id: None,
+            newest: record.wrapped_key.to_vec(),
+            older: record.older_keys.to_vec(),
+        };
+        keys.extend(match record.key.as_str() {
+            MANAGED_KEY => Some(TenantKey::from_managed(TenantId(record.id), wrapped)?),
+            key => TenantKey::unwrap(TenantId(record.id), &kms, &KeyName::parse(key)?, &wrapped).await.ok(),
+        });
+    }
+    Ok(keys)
+}
+
+/// Each of the members' `halves` alone, and combined with each version of each of the `tenant_keys`.
+pub fn file_keys(halves: &BTreeSet<Vec<u8>>, tenant_keys: &[TenantKey]) -> anyhow::Result<Vec<Vec<u8>>> {
+    let mut keys = halves.clone();
+    for half in halves {
+        let mut half = BTreeMap::from([(KeyVersion::FIRST, half.as_slice().try_into()?)]);
+        let half = StagedKey::of_bytes(DatabaseId(1), None, &mut half)?.key().context("no half")?;
+        for key in tenant_keys {
+            let combined = (1..=key.version()).filter_map(|version| key.file_key(version, &half));
+            keys.extend(combined.map(|key| key.bytes().to_vec()));
         }
     }
-    Ok(false)
+    Ok(keys.into_iter().collect())
 }
 
 /// All that somebody finds in a store of backups who has the replica set's key, and every customer key that works at that moment.
@@ -85,31 +124,30 @@ pub struct BackupContents {
     sections: Vec<(DatabaseId, SealedSection)>,
     /// Every copy of a tenant's record, wherever it is.
     records: Vec<TenantRecord>,
-    tenant_keys: Arc<Vec<TenantKey>>,
+    /// The tenants' keys that the backups yield.
+    pub tenant_keys: Arc<Vec<TenantKey>>,
 }
 
 impl BackupContents {
+    /// Reads a store that has the backups of one replica set.
     pub async fn read(kms_dir: &Path, cmk: &KeyName, store: &Path) -> anyhow::Result<Self> {
-        let first = Self::default().fill(kms_dir, cmk, store).await?;
-        let kms = LocalKms::open(kms_dir)?;
-        let mut tenant_keys = Vec::new();
-        for record in first.records.iter().filter(|record| !record.wrapped_key.is_empty()) {
-            let wrapped = WrappedTenantKey {
-                key_material_id: None,
-                newest: record.wrapped_key.to_vec(),
-                older: record.older_keys.to_vec(),
-            };
-            tenant_keys.extend(match record.key.as_str() {
-                MANAGED_KEY => Some(TenantKey::from_managed(TenantId(record.id), wrapped)?),
-                key => {
-                    TenantKey::unwrap(TenantId(record.id), &kms, &KeyName::parse(key)?, &wrapped).await.ok()
-                }
-            });
-        }
+        let clusters = Catalog::clusters(&open_store(store))?;
+        Self::read_of(kms_dir, cmk, store, &clusters[0]).await
+    }
+
+    /// Reads the backups of the replica set `cluster` in a store.
+    pub async fn read_of(
+        kms_dir: &Path,
+        cmk: &KeyName,
+        store: &Path,
+        cluster: &ClusterId,
+    ) -> anyhow::Result<Self> {
+        let first = Self::default().fill(kms_dir, cmk, store, cluster.clone()).await?;
+        let tenant_keys = unwrap_keys(kms_dir, &first.records).await?;
         // With these keys, the databases from before a conversion can be read too.
         let records = first.records;
         Self { records, tenant_keys: Arc::new(tenant_keys), ..Self::default() }
-            .fill(kms_dir, cmk, store)
+            .fill(kms_dir, cmk, store, cluster.clone())
             .await
     }
 
@@ -122,13 +160,17 @@ impl BackupContents {
         });
         Ok(has(&self.plain, marker)
             || opened.into_iter().any(|section| has(&section, marker))
-            || is_in_any(&paths_in(self.files_of(None)?.path())?, &self.file_keys()?, marker)?)
+            || is_in_any(
+                &paths_in(self.files_of(None)?.path())?,
+                &file_keys(&self.halves, &self.tenant_keys)?,
+                marker,
+            )?)
     }
 
     /// How many tables in the images of a database can be opened. They are compressed, so no marker would be found in them.
     pub fn open_tables(&self, database: u64) -> anyhow::Result<usize> {
         let dir = self.files_of(Some(database))?;
-        let keys = self.file_keys()?;
+        let keys = file_keys(&self.halves, &self.tenant_keys)?;
         Ok(paths_in(dir.path())?.iter().filter(|path| is_open_table(path, &keys)).count())
     }
 
@@ -140,22 +182,14 @@ impl BackupContents {
         Ok(dir)
     }
 
-    /// Each half alone, and combined with each version of each tenant's key.
-    fn file_keys(&self) -> anyhow::Result<Vec<Vec<u8>>> {
-        let mut keys = self.halves.clone();
-        for half in &self.halves {
-            let mut half = BTreeMap::from([(KeyVersion::FIRST, half.as_slice().try_into()?)]);
-            let half = StagedKey::of_bytes(DatabaseId(1), None, &mut half)?.key().context("no half")?;
-            for key in self.tenant_keys.iter() {
-                let combined = (1..=key.version()).filter_map(|version| key.file_key(version, &half));
-                keys.extend(combined.map(|key| key.bytes().to_vec()));
-            }
-        }
-        Ok(keys.into_iter().collect())
-    }
-
-    async fn fill(mut self, kms_dir: &Path, cmk: &KeyName, store: &Path) -> anyhow::Result<Self> {
-        let store = Store::new(Arc::new(Directory(store.into())));
+    async fn fill(
+        mut self,
+        kms_dir: &Path,
+        cmk: &KeyName,
+        store: &Path,
+        cluster: ClusterId,
+    ) -> anyhow::Result<Self> {
+        let store = open_store(store);
         let cmks = Cmks {
             kms: Arc::new(LocalKms::open(kms_dir)?),
             runtime: tokio::runtime::Handle::current(),
@@ -166,14 +200,15 @@ impl BackupContents {
         };
         let opener = self.secret_opener();
         tokio::task::spawn_blocking(move || {
-            let catalog = Catalog::read(&store, &Catalog::clusters(&store)?[0])?;
-            for (listed, backup) in catalog.backups() {
+            for listed in &Catalog::read(&store, &cluster)?.chains {
                 let chain = listed.open(&cmks)?.with_tenant_keys(opener.clone());
                 for name in listed.place.tenant_wraps()?.values().flatten() {
                     self.records.extend(chain.tenant_wrap(name)?);
                 }
-                self.add_backup(&chain, backup.id)?;
-                self.add_log(LogReader::new(&chain, RestorePlan::longest(listed, backup).segments))?;
+                for backup in &listed.backups {
+                    self.add_backup(&chain, backup.id)?;
+                    self.add_log(LogReader::new(&chain, RestorePlan::longest(listed, backup).segments))?;
+                }
             }
             Ok(self)
         })
@@ -197,7 +232,7 @@ impl BackupContents {
         for database in &Manifest::read(chain, id)?.databases {
             if_it_opens(chain.read_database(database, |chunk| {
                 for (key, value) in chunk.entries() {
-                    self.plain.extend([key, value].concat());
+                    self.plain.extend_from_slice(&[key, value].concat());
                     match key {
                         [0] => self
                             .halves
@@ -250,6 +285,11 @@ impl BackupContents {
         }
         Ok(())
     }
+}
+
+/// The store of backups in a directory.
+pub fn open_store(directory: &Path) -> Store {
+    Store::new(Arc::new(Directory(directory.into())))
 }
 
 /// `None` if the key is destroyed or out of reach.

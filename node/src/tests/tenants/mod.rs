@@ -2,9 +2,13 @@
 
 mod backup_contents;
 mod conversion;
+mod decryptor;
 mod erasure;
 mod gate;
+mod model;
 mod names;
+mod operator;
+mod places;
 mod restore;
 
 use std::fmt::Debug;
@@ -12,7 +16,6 @@ use std::fmt::Debug;
 use bson::{Document, doc};
 use coffer_client::tenants::TenantDetails;
 use coffer_client::{Client, InsertManyOptions};
-use coffer_proto::v1::{BackupStore, SetBackupsRequest};
 use coffer_replica::{PausePoint, Span};
 use tokio::time::{Instant, sleep};
 
@@ -24,23 +27,20 @@ use super::{POLL_INTERVAL, ReplicaSet, TIMEOUT, limits};
 /// A busy machine can cause additional elections with these times. So the tests here call only through the driver, and retry what the driver
 /// doesn't retry.
 pub(super) async fn start_with_backups() -> (ReplicaSet, Client) {
+    let mut set = set_with_quick_elections();
+    set.elect(3).await;
+    operator::set_store(&set, "store").await;
+    let client = set.client();
+    (set, client)
+}
+
+/// A replica set without members yet, which will replace a killed leader quickly.
+fn set_with_quick_elections() -> ReplicaSet {
     let mut set = ReplicaSet::new(limits(), 1 << 30, false);
     set.config.raft.election_timeout = Span::millis(1200);
     set.config.health.interval = Span::millis(500);
     set.config.health.confirm = Span::millis(200);
-    set.elect(3).await;
-    let client = set.client();
-    std::fs::create_dir(set.folder().join("store")).unwrap();
-    let store =
-        BackupStore { url: set.folder().join("store").display().to_string(), ..BackupStore::default() };
-    let request = SetBackupsRequest { store: Some(store), ..SetBackupsRequest::default() };
-    eventually(async || client.backups().set(request.clone()).await).await;
-    eventually(async || match client.backups().show().await {
-        Ok(status) if status.newest.is_some() && status.job.is_none() => Ok(()),
-        other => Err(other),
-    })
-    .await;
-    (set, client)
+    set
 }
 
 /// Retries `attempt` until it succeeds.

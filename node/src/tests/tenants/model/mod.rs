@@ -1,0 +1,172 @@
+//! A model-based test of tenants' lives: random steps on whole members, with kills at pause points.
+//!
+//! After each step, no acknowledged write is missing, no login reads another tenant, and no member's directory and no store yields anything
+//! of a tenant whose receipt has cleared that place. A run prints its seed and its steps, which a failed test shows.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | `state` | the model |
+//! | `steps` | draws the steps that the model allows |
+//! | `run` | carries out a step on the replica set and on the model |
+//! | `checks` | compares the two |
+//! | `data` | the tenants' documents |
+
+mod checks;
+mod data;
+mod run;
+mod state;
+mod steps;
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use coffer_testkit::{planted, seeds};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use self::run::Run;
+use self::steps::Action::{
+    self, Attest, CancelErasure, ChangeStore, Erase, EraseDuringRestore, ForgetStore, OrderErasure,
+    PrepareUniqueIndex, Recover, Remove, ReplaceMember, Restore, RestoreWholeSet, Return, SetKey, SignUp,
+    ToggleSuspension, Write,
+};
+use self::steps::Step;
+
+/// The environment variable with the duration of [`random_lives_keep_all_promises`], in minutes.
+const MINUTES_VARIABLE: &str = "COFFER_TEST_MODEL_MINUTES";
+
+// A run draws from one of these lists, in which a repeated action is more likely. Short runs reach deep states only with few actions.
+const PLACES: &[Action] = &[
+    SignUp,
+    SignUp,
+    SetKey,
+    OrderErasure,
+    Erase,
+    Erase,
+    ReplaceMember,
+    ChangeStore,
+    ForgetStore,
+    Attest,
+    Attest,
+    RestoreWholeSet,
+    RestoreWholeSet,
+    Recover,
+];
+const REMOVALS: &[Action] =
+    &[Write, ToggleSuspension, Remove, Remove, Remove, Remove, Return, Return, Return, Return];
+const RESTORES: &[Action] =
+    &[SignUp, Write, PrepareUniqueIndex, SetKey, ToggleSuspension, Restore, Restore, Restore];
+const EVERYTHING: &[Action] = &[
+    SignUp,
+    SignUp,
+    SignUp,
+    Write,
+    Write,
+    PrepareUniqueIndex,
+    SetKey,
+    SetKey,
+    ToggleSuspension,
+    Restore,
+    Restore,
+    Restore,
+    Remove,
+    Remove,
+    Return,
+    Return,
+    Return,
+    OrderErasure,
+    CancelErasure,
+    Erase,
+    EraseDuringRestore,
+    ReplaceMember,
+    ChangeStore,
+    ForgetStore,
+    Attest,
+    Attest,
+    RestoreWholeSet,
+    Recover,
+];
+
+/// Signs up two tenants, and takes `count` steps that `seed` draws from `actions`.
+async fn run_steps(seed: u64, actions: &[Action], count: usize) {
+    eprintln!("repeat with {}={seed}", seeds::SEED_VARIABLE);
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let mut run = Box::pin(Run::start()).await;
+    for number in 0..2 + count {
+        let step = Step::draw(&mut rng, if number < 2 { &[SignUp] } else { actions }, &run.model);
+        Box::pin(run.take(&step)).await;
+    }
+    Box::pin(run.finish()).await;
+}
+
+async fn run_fixed_seed(actions: &[Action], count: usize) {
+    for seed in seeds::several(1) {
+        run_steps(seed, actions, count).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_while_members_and_stores_change() {
+    run_fixed_seed(PLACES, 12).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_through_removals() {
+    run_fixed_seed(REMOVALS, 12).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_through_restores() {
+    run_fixed_seed(RESTORES, 10).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_through_all_kinds_of_steps() {
+    run_fixed_seed(EVERYTHING, 20).await;
+}
+
+/// With a seed in the environment, this repeats the one run of that seed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs for many minutes: make soak"]
+async fn random_lives_keep_all_promises() {
+    let minutes =
+        std::env::var(MINUTES_VARIABLE).map_or(20, |text| text.parse().expect("a number of minutes"));
+    let end = Instant::now() + Duration::from_mins(minutes);
+    let mixes = [EVERYTHING, PLACES, EVERYTHING, REMOVALS, EVERYTHING, PLACES, EVERYTHING, RESTORES];
+    loop {
+        let seed = seeds::given().unwrap_or_else(|| rand::random_range(0..1 << 40));
+        run_steps(seed, mixes[seed as usize % mixes.len()], 30).await;
+        if seeds::given().is_some() || Instant::now() >= end {
+            break;
+        }
+    }
+}
+
+/// Runs a `test` of this module in another process that has the planted `bug`, and checks that the test reports the `violation`.
+fn assert_found(bug: &str, test: &str, violation: &str) {
+    let mut program = Command::new(std::env::current_exe().unwrap());
+    // A short run with another seed need not meet the bug.
+    program.env_remove(seeds::SEED_VARIABLE).env_remove(seeds::RANDOM_VARIABLE);
+    let output = program.args([test, "--nocapture"]).env(planted::VARIABLE, bug).output().unwrap();
+    let report = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && report.contains(violation), "{test} does not find {bug}:\n{report}");
+}
+
+#[test]
+fn a_receipt_that_forgets_the_predecessor_is_found() {
+    assert_found(
+        "receipt-forgets-predecessor",
+        "promises_hold_while_members_and_stores_change",
+        checks::FALSE_RECEIPT,
+    );
+}
+
+#[test]
+fn a_write_after_a_removal_is_found() {
+    assert_found("write-after-removal", "promises_hold_through_removals", checks::LOST_WRITE);
+}
+
+#[test]
+fn a_restore_that_fails_on_duplicates_is_found() {
+    assert_found("restore-indexes-first", "promises_hold_through_restores", checks::FAILED_RESTORE);
+}

@@ -1,0 +1,294 @@
+//! Receipts and cleanups account for every member and every store that has held a tenant's key.
+
+use std::collections::BTreeSet;
+
+use anyhow::ensure;
+use bson::doc;
+use coffer_client::Client;
+use coffer_client::tenants::cleanup_end_ms;
+
+use super::decryptor::{Contents, Finding, Place, Traces, all_places, marker};
+use super::operator::{
+    Receipt, add_member, attest, forget_store, new_customer_key, pending_places, place_of,
+    remove_dead_member, restore_whole_set, running_members, set_key, set_store, with_inherited_stores,
+};
+use super::{ReplicaSet, count, eventually, insert, set_rule, ship_log, start_with_backups, until_details};
+
+const WEEK_SECONDS: u64 = 7 * 24 * 60 * 60;
+
+/// Creates a tenant with one document, which every running member has.
+async fn sign_up(set: &ReplicaSet, client: &Client, tenant: &str) -> Traces {
+    insert(client, &format!("{tenant}_shop"), vec![doc! { "text": marker(tenant) }]).await;
+    set.applied_everywhere(ship_log(client).await).await;
+    Traces::of(set, tenant)
+}
+
+/// A replica set with backups in `store`, and with the tenant `acme`.
+async fn start_with_tenant() -> (ReplicaSet, Client, Traces) {
+    let (set, client) = start_with_backups().await;
+    set_rule(&client).await;
+    let traces = sign_up(&set, &client, "acme").await;
+    (set, client, traces)
+}
+
+async fn erase(client: &Client, tenant: &str, wait_seconds: u64) {
+    eventually(async || client.tenants().erase(tenant, Some(wait_seconds)).await).await;
+}
+
+async fn findings(set: &ReplicaSet, place: &Place, traces: &Traces) -> BTreeSet<Finding> {
+    Contents::read(set, place).await.findings(traces).await
+}
+
+/// Checks that the receipt of `acme` waits for the `abandoned` places, and is complete once an operator has attested them. Those places
+/// still yield the tenant's document then, and no other place yields anything.
+async fn check_pending_until_attested(
+    set: &ReplicaSet,
+    traces: &Traces,
+    abandoned: &BTreeSet<Place>,
+) -> Receipt {
+    let client = set.client();
+    let waiting = with_inherited_stores(set, abandoned);
+    let receipt = Receipt::when_settled(&client, "acme", &waiting).await;
+    assert_eq!(receipt.pending, waiting, "{:#}", receipt.statement);
+    assert_eq!(eventually(async || pending_places(&client, "acme").await).await, waiting);
+    for place in &waiting {
+        assert!(findings(set, place, traces).await.contains(&Finding::Document), "{place:?}");
+    }
+
+    attest(&client, abandoned).await;
+    let receipt = Receipt::when_settled(&client, "acme", &BTreeSet::new()).await;
+    assert!(receipt.is_complete && receipt.destroyed.is_disjoint(abandoned), "{:#}", receipt.statement);
+    assert_eq!(&receipt.attested, abandoned);
+    assert_eq!(receipt.statement["attested"][0]["by"], "Ada Lovelace");
+    for place in all_places(set) {
+        let found = findings(set, &place, traces).await;
+        let is_as_stated =
+            if abandoned.contains(&place) { found.contains(&Finding::Document) } else { found.is_empty() };
+        assert!(is_as_stated, "{place:?} yields {found:?}: {:#}", receipt.statement);
+    }
+    receipt
+}
+
+/// Restores the whole replica set, gives the new one the `store`, and erases the tenant.
+async fn erase_after_a_restore(store: Option<&str>) {
+    let (mut set, client, traces) = start_with_tenant().await;
+    let former_members = running_members(&set);
+    let former_backups = Place::Store(set.cluster.clone(), "store".to_owned());
+    let client = restore_whole_set(&mut set, "store", ship_log(&client).await).await;
+    if let Some(store) = store {
+        set_store(&set, store).await;
+    }
+    erase(&client, "acme", 0).await;
+    let receipt = check_pending_until_attested(&set, &traces, &former_members).await;
+    assert!(receipt.destroyed.contains(&former_backups), "{:#}", receipt.statement);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_set_erases_in_its_predecessors_backups_in_the_same_store() {
+    erase_after_a_restore(Some("store")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_set_erases_in_its_predecessors_backups_in_another_store() {
+    erase_after_a_restore(Some("store2")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_set_without_backups_erases_in_its_predecessors_backups() {
+    erase_after_a_restore(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_set_knows_the_members_from_after_the_restored_moment() {
+    let (mut set, client, traces) = start_with_tenant().await;
+    let moment = ship_log(&client).await;
+    add_member(&mut set).await;
+    set.applied_everywhere(ship_log(&client).await).await;
+    let former_members = running_members(&set);
+
+    let client = restore_whole_set(&mut set, "store", moment).await;
+    erase(&client, "acme", 0).await;
+    check_pending_until_attested(&set, &traces, &former_members).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_set_that_is_restored_from_a_former_store_admits_that_it_does_not_know_all_places() {
+    let (mut set, client, traces) = start_with_tenant().await;
+    let moment = ship_log(&client).await;
+    set_store(&set, "store2").await;
+    let later_backups = Place::Store(set.cluster.clone(), "store2".to_owned());
+    let unknown = BTreeSet::from([Place::Unknown(set.cluster.clone())]);
+    let former_members = running_members(&set);
+
+    let client = restore_whole_set(&mut set, "store", moment).await;
+    attest(&client, &former_members).await;
+    erase(&client, "acme", 0).await;
+    let receipt = Receipt::when_settled(&client, "acme", &with_inherited_stores(&set, &unknown)).await;
+    assert!(receipt.pending.is_superset(&unknown), "{:#}", receipt.statement);
+    assert!(findings(&set, &later_backups, &traces).await.contains(&Finding::Document));
+
+    attest(&client, &unknown).await;
+    let receipt = Receipt::when_settled(&client, "acme", &BTreeSet::new()).await;
+    for place in all_places(&set) {
+        let found = findings(&set, &place, &traces).await;
+        assert_eq!(found.is_empty(), receipt.clears(&place), "{place:?} yields {found:?}");
+    }
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_of_the_key_in_a_restored_set_covers_its_predecessor() {
+    let (mut set, client, traces) = start_with_tenant().await;
+    let former_members = running_members(&set);
+    let client = restore_whole_set(&mut set, "store", ship_log(&client).await).await;
+    set_store(&set, "store").await;
+    let key = new_customer_key(&set);
+    set_key(&client, "acme", &key).await;
+
+    let waiting = with_inherited_stores(&set, &former_members);
+    eventually(async || {
+        let pending = pending_places(&client, "acme").await?;
+        ensure!(pending == waiting, "the cleanup waits for {pending:?}");
+        Ok(())
+    })
+    .await;
+    let cleanup = until_details(&client, "acme", |_| true).await.cleanup.unwrap();
+    assert_eq!((cleanup.members_ms, cleanup.backups_ms), (0, 0));
+    attest(&client, &former_members).await;
+    until_details(&client, "acme", |details| cleanup_end_ms(details).is_some()).await;
+
+    // The new key covers the past: all backups yield the document with that key, and nothing without it.
+    let (stores, members): (Vec<_>, Vec<_>) =
+        all_places(&set).into_iter().partition(|place| matches!(place, Place::Store(..)));
+    assert_eq!(stores.len(), 2);
+    for store in &stores {
+        assert!(findings(&set, store, &traces).await.contains(&Finding::Document), "{store:?}");
+    }
+    set.kms_admin().disable(&key).unwrap();
+    for place in stores.iter().chain(&members) {
+        let mut found = findings(&set, place, &traces).await;
+        found.remove(&Finding::DatabaseKey);
+        assert_eq!(!found.is_empty(), former_members.contains(place), "{place:?} yields {found:?}");
+    }
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_member_is_pending_if_it_has_held_the_key() {
+    let (mut set, client) = start_with_backups().await;
+    set_rule(&client).await;
+    add_member(&mut set).await;
+    add_member(&mut set).await;
+    let before_sign_up = remove_dead_member(&mut set, 1).await;
+    let traces = sign_up(&set, &client, "acme").await;
+    let before_order = remove_dead_member(&mut set, 2).await;
+    erase(&client, "acme", WEEK_SECONDS).await;
+    let while_waiting = remove_dead_member(&mut set, 3).await;
+    erase(&client, "acme", 0).await;
+
+    let receipt =
+        check_pending_until_attested(&set, &traces, &BTreeSet::from([before_order, while_waiting])).await;
+    assert!(!receipt.destroyed.contains(&before_sign_up));
+    let listed = eventually(async || client.tenants().places(Some("acme")).await).await;
+    assert!(listed.iter().all(|entry| place_of(entry) != before_sign_up), "{listed:?}");
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forgotten_store_is_pending_and_a_place_in_use_cannot_be_attested() {
+    let (set, client, traces) = start_with_tenant().await;
+    set_store(&set, "store2").await;
+    let [store, unreachable] = ["store", "unmounted"].map(|name| set.folder().join(name));
+    std::fs::rename(&store, &unreachable).unwrap();
+    erase(&client, "acme", 0).await;
+    let forgotten = BTreeSet::from([Place::Store(set.cluster.clone(), "store".to_owned())]);
+    Receipt::when_settled(&client, "acme", &forgotten).await;
+    forget_store(&set, "store").await;
+
+    for entry in eventually(async || client.tenants().places(None).await).await {
+        if !forgotten.contains(&place_of(&entry)) {
+            assert!(client.tenants().attest(&entry.id, "Ada Lovelace", "Wiped.").await.is_err(), "{entry:?}");
+        }
+    }
+    assert_eq!(Receipt::when_settled(&client, "acme", &forgotten).await.pending, forgotten);
+    attest(&client, &forgotten).await;
+    let receipt = Receipt::when_settled(&client, "acme", &BTreeSet::new()).await;
+    assert_eq!(receipt.attested, forgotten);
+
+    std::fs::rename(&unreachable, &store).unwrap();
+    for place in all_places(&set) {
+        let found = findings(&set, &place, &traces).await;
+        assert_eq!(found.is_empty(), receipt.clears(&place), "{place:?} yields {found:?}");
+    }
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_to_before_an_order_keeps_the_erasure_that_still_waits() {
+    let (mut set, client, traces) = start_with_tenant().await;
+    sign_up(&set, &client, "globex").await;
+    let moment = ship_log(&client).await;
+    for tenant in ["acme", "globex"] {
+        erase(&client, tenant, WEEK_SECONDS).await;
+    }
+    eventually(async || client.tenants().cancel_erasure("globex").await).await;
+    let ordered = until_details(&client, "acme", |_| true).await.erasure.unwrap();
+    ship_log(&client).await;
+    let former_members = running_members(&set);
+
+    let client = restore_whole_set(&mut set, "store", moment).await;
+    assert_eq!(until_details(&client, "acme", |_| true).await.erasure, Some(ordered));
+    assert_eq!(until_details(&client, "globex", |_| true).await.erasure, None);
+    assert_eq!(eventually(async || count(&client, "globex_shop").await).await, 1);
+    let refusal = count(&client, "acme_shop").await.unwrap_err();
+    assert!(refusal.to_string().contains("eras"), "{refusal}");
+
+    erase(&client, "acme", 0).await;
+    check_pending_until_attested(&set, &traces, &former_members).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_ledger_survives_a_recovery_from_one_survivor() {
+    let (mut set, _, traces) = start_with_tenant().await;
+    add_member(&mut set).await;
+    let removed = remove_dead_member(&mut set, 1).await;
+    let mut abandoned = running_members(&set);
+    abandoned.remove(&Place::Member(set.cluster.clone(), 2));
+    abandoned.insert(removed);
+
+    set.applied_everywhere(ship_log(&set.client()).await).await;
+    set.recover_from(2).await;
+    erase(&set.client(), "acme", 0).await;
+    check_pending_until_attested(&set, &traces, &abandoned).await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pending_receipt_stays_pending_after_restores_to_before_and_after_the_erasure() {
+    for is_before_erasure in [true, false] {
+        let (mut set, client, traces) = start_with_tenant().await;
+        set_store(&set, "store2").await;
+        let early = ship_log(&client).await;
+        let [store, unreachable] = ["store", "unmounted"].map(|name| set.folder().join(name));
+        std::fs::rename(&store, &unreachable).unwrap();
+        forget_store(&set, "store").await;
+        let forgotten = Place::Store(set.cluster.clone(), "store".to_owned());
+        let abandoned = BTreeSet::from([forgotten, remove_dead_member(&mut set, 3).await]);
+        erase(&client, "acme", 0).await;
+        assert_eq!(Receipt::when_settled(&client, "acme", &abandoned).await.pending, abandoned);
+        let late = ship_log(&client).await;
+
+        let client =
+            restore_whole_set(&mut set, "store2", if is_before_erasure { early } else { late }).await;
+        let receipt = Receipt::when_settled(&client, "acme", &abandoned).await;
+        assert_eq!(receipt.pending, abandoned, "{:#}", receipt.statement);
+        std::fs::rename(&unreachable, &store).unwrap();
+        for place in &abandoned {
+            assert!(findings(&set, place, &traces).await.contains(&Finding::Document), "{place:?}");
+        }
+        set.stop().await;
+    }
+}
