@@ -17,7 +17,7 @@ use crate::scope;
 pub struct TenantCost {
     /// The number of requests.
     pub operations: u64,
-    /// The time of the threads that have worked for them. A request adds its time when it ends.
+    /// The time of the threads that have worked for them. A request adds its time when it ends, and a stream after each piece.
     pub processor_time: Duration,
 }
 
@@ -79,6 +79,11 @@ impl Bill {
         scope::start_billed_time();
     }
 
+    /// Adds the processor time so far to the costs of the bill's tenants, without waiting for the end of the request.
+    pub fn pay_time(&self) {
+        self.0.items.lock().pay_time(self.0.budget.meter());
+    }
+
     pub(crate) fn has_tenants(&self) -> bool {
         !self.0.items.lock().tenants.is_empty()
     }
@@ -90,10 +95,17 @@ impl Bill {
 
 impl Drop for OpenBill {
     fn drop(&mut self) {
-        let Items { tenants, processor_time } = self.items.get_mut();
+        self.items.get_mut().pay_time(self.budget.meter());
+    }
+}
+
+impl Items {
+    fn pay_time(&mut self, meter: &Meter) {
+        let Self { tenants, processor_time } = self;
         let count = u32::try_from(tenants.len()).unwrap_or(u32::MAX);
         let Some(share) = processor_time.checked_div(count) else { return };
-        let mut costs = self.budget.meter().0.lock();
+        *processor_time = Duration::ZERO;
+        let mut costs = meter.0.lock();
         for tenant in tenants {
             costs.entry(*tenant).and_modify(|cost| cost.processor_time += share);
         }

@@ -63,7 +63,7 @@ pub use command::{Caller, Command, DriverConnection, Sequence};
 pub use context::Context;
 pub use dumps::archive::DumpArchive;
 pub use reply::Reply;
-pub use run::{COMMAND_SECONDS, COMMANDS, run};
+pub use run::{COMMAND_SECONDS, COMMANDS, run, run_piece};
 pub use services::Services;
 pub use spec::{Spec, Trait};
 pub use table::{commands, has_trait, spec_of};

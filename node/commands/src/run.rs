@@ -8,6 +8,7 @@ use bson::raw::RawBsonRef;
 use bytes::Bytes;
 use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_stored};
+use coffer_memory::Bill;
 use coffer_proto::wire::MAX_BATCH_BYTES;
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
 use metrics::{counter, histogram};
@@ -51,7 +52,21 @@ pub fn run(
     command: Command,
     sequences: Vec<Sequence>,
 ) -> Boxed<'_, Result<Reply, ServiceError>> {
-    Box::pin(run_command(context, caller, deadline, command, sequences))
+    Box::pin(run_command(context, caller, deadline, command, sequences, None))
+}
+
+/// As [`run`], for one of the commands that serve a streamed request. These commands share the `bill` of that request.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_piece<'a>(
+    context: &'a Context,
+    caller: Caller,
+    deadline: Deadline,
+    command: Command,
+    bill: &'a Bill,
+) -> Boxed<'a, Result<Reply, ServiceError>> {
+    Box::pin(run_command(context, caller, deadline, command, Vec::new(), Some(bill)))
 }
 
 async fn run_command(
@@ -60,6 +75,7 @@ async fn run_command(
     deadline: Deadline,
     command: Command,
     sequences: Vec<Sequence>,
+    bill: Option<&Bill>,
 ) -> Result<Reply, ServiceError> {
     check_size(&command.body, &sequences)?;
     let body = command.body.clone();
@@ -75,7 +91,13 @@ async fn run_command(
             let listed = Box::pin(run_listed(row, &call, arguments));
             let deadline = if spec.has(Trait::Continues) { &call.own_deadline } else { &call.deadline };
             let consumer = consumer(context, call.client.user, &call.database);
-            context.member.requests().run(consumer, weight, call.command_bytes, deadline, listed).await
+            let requests = context.member.requests();
+            match bill {
+                Some(bill) => {
+                    requests.run_piece((consumer, bill), weight, call.command_bytes, deadline, listed).await
+                }
+                None => requests.run(consumer, weight, call.command_bytes, deadline, listed).await,
+            }
         }
     };
     counter!(COMMANDS, "command" => spec.name, "outcome" => if result.is_ok() { "ok" } else { "error" })

@@ -61,6 +61,8 @@ pub struct Proposer {
     continuation: Continuation,
     /// Whose write this is. It starts as a client's.
     pub origin: Origin,
+    /// The log index of the call's first part, or of an earlier state that the call has read. See [`Request::depends_on`].
+    pub depends_on: Option<u64>,
 }
 
 /// Records whether a command of a call has taken effect. After that, no error of the call may claim that nothing was
@@ -118,6 +120,7 @@ impl Proposer {
             begun,
             continuation,
             origin: Origin::Client,
+            depends_on: None,
         }
     }
 
@@ -174,10 +177,17 @@ impl Proposer {
         let result = result.map_err(|error| self.after_begin(error))?;
         warned(&result);
         if !database_is_gone(&result) {
-            self.part += 1;
+            self.count_part(&result);
             self.begun.set();
         }
         Ok(result)
+    }
+
+    /// Advances the part number past the part that had `result`. A replayed result has the log index of the first try, so a retry
+    /// can't continue after a restore either.
+    fn count_part(&mut self, result: &CommandResult) {
+        self.part += 1;
+        self.depends_on = self.depends_on.or(Some(result.applied_index).filter(|index| *index > 0));
     }
 
     /// Proposes `actions`, which are all for one database, as the next parts of the call, in as few log entries as
@@ -215,8 +225,8 @@ impl Proposer {
             offered = 2 * results.len();
             for result in results {
                 warned(&result);
+                self.count_part(&result);
                 all.push(result);
-                self.part += 1;
             }
             self.begun.set();
         }
@@ -321,7 +331,12 @@ impl Proposer {
         };
         submit(
             serving,
-            Request { continuation, origin: self.origin, ..Request::new(term, commands, grouping) },
+            Request {
+                continuation,
+                origin: self.origin,
+                depends_on: self.depends_on,
+                ..Request::new(term, commands, grouping)
+            },
             deadline,
             true,
         )

@@ -88,8 +88,32 @@ impl Requests {
         deadline: &Deadline,
         work: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
-        let account = self.account(consumer, deadline).billed_to(Some(Bill::new(&self.memory)));
+        let account = self.account(consumer, deadline).billed_to(Some(self.new_bill()));
         self.run_in(account, weight, bytes, deadline, work).await
+    }
+
+    /// An empty bill, for a request whose pieces run with [`Requests::run_piece`].
+    pub fn new_bill(&self) -> Bill {
+        Bill::new(&self.memory)
+    }
+
+    /// Like [`Requests::run`], for one piece of a streamed request. All pieces share the `bill`, so the request counts once.
+    ///
+    /// # Errors
+    /// As [`Requests::run`].
+    pub async fn run_piece<T>(
+        &self,
+        (consumer, bill): (Consumer, &Bill),
+        weight: Weight,
+        bytes: usize,
+        deadline: &Deadline,
+        work: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let account = self.account(consumer, deadline).billed_to(Some(bill.clone()));
+        let result = self.run_in(account, weight, bytes, deadline, work).await;
+        // A stream can last for months, so its time is paid as it goes.
+        bill.pay_time();
+        result
     }
 
     /// Like [`Requests::run`], for work on the member's own behalf, which no tenant's state refuses and no tenant pays for.

@@ -17,7 +17,7 @@ fn rows() -> WatchRequest {
     WatchRequest { database: "shop".to_owned(), collection: "rows".to_owned(), ..WatchRequest::default() }
 }
 
-async fn watch(member: &TestMember, request: WatchRequest) -> Result<Responses, Status> {
+pub(super) async fn watch(member: &TestMember, request: WatchRequest) -> Result<Responses, Status> {
     let mut client = ChangeStreamsClient::connect(format!("http://{}", member.address)).await.unwrap();
     Ok(client.watch(request).await?.into_inner())
 }

@@ -15,7 +15,7 @@ use coffer_commands::{Context, DumpArchive};
 use coffer_keyring::TenantId;
 use coffer_keys::tenants::copies::is_copy;
 use coffer_keys::tenants::store;
-use coffer_memory::Consumer;
+use coffer_memory::{Bill, Consumer};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::message;
 use coffer_proto::v1::ExportPiece;
@@ -70,6 +70,8 @@ struct Reader {
     tenant: TenantRecord,
     /// The names of the exported databases.
     names: Vec<String>,
+    /// All pieces share this bill, so that the export counts as one request.
+    bill: Bill,
     _permit: Permit,
 }
 
@@ -130,7 +132,8 @@ impl Exports {
                 "a database of the tenant was created or dropped just now",
             ));
         }
-        let reader = Reader { context, serving, tenant, names, _permit: permit };
+        let bill = context.member.requests().new_bill();
+        let reader = Reader { context, serving, tenant, names, bill, _permit: permit };
         let log_index = snapshot.index();
         let serving = reader.serving.clone();
         let names = reader.names.clone();
@@ -248,7 +251,7 @@ impl Reader {
         if self.bypasses_gate() {
             requests.run_as_member(consumer, Weight::Light, 0, &deadline, work).await
         } else {
-            requests.run(consumer, Weight::Light, 0, &deadline, work).await
+            requests.run_piece((consumer, &self.bill), Weight::Light, 0, &deadline, work).await
         }
     }
 

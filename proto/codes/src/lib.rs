@@ -151,6 +151,7 @@ error_codes! {
         TenantKeyUnavailable = 770000002,
         TenantSuspended = 770000003,
         TenantQuotaExceeded = 770000004,
+        TenantRestored = 770000005,
     }
     unnamed {
         LegacyNotPrimary = 10058,

@@ -37,10 +37,7 @@ impl Aggregation {
     /// What is explained, for those who may run it.
     pub async fn explained(self, call: &Call) -> Result<Operation, ServiceError> {
         call.require_joins(&self.query.pipeline).await?;
-        if let Some(last) = self.query.pipeline.last().filter(|stage| is_output(stage))
-            && let Some(output) =
-                Pipeline::parse(std::slice::from_ref(last), &self.query.variables)?.output().cloned()
-        {
+        if let Some(output) = last_output(&self.query)? {
             require_output(call, &output, self.bypass_validation).await?;
         }
         Ok(Operation::Aggregate(self.query))
@@ -114,6 +111,11 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if is_stream {
         return change_stream::run(call, query, first, namespace).await;
     }
+    // Rights come before the gate, which bills the request. A malformed stage is reported when the whole pipeline is parsed.
+    let authorized = last_output(&query).ok().flatten();
+    if let Some(output) = &authorized {
+        require_output(call, output, bypass_validation).await?;
+    }
     super::system_collections::expand(call, &mut query).await?;
     // Only the engine can parse the pipeline, because that depends on the default collation.
     if !query.pipeline.last().is_some_and(is_output) {
@@ -135,12 +137,16 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let cancel = given_up.flag();
     let of = database.clone();
     let cursor = call.read("the pipeline was opened", move |serving| {
-        scope.open(serving, &of, Query::Aggregate(query.into()), cancel)
+        // The cursor's own index would not do: with `atClusterTime`, a client can copy an earlier state on purpose.
+        let opened_at = serving.engine.databases().published_index();
+        Ok((scope.open(serving, &of, Query::Aggregate(query.into()), cancel)?, opened_at))
     });
-    let cursor = cursor.await?;
+    let (cursor, opened_at) = cursor.await?;
     let (output, variables) =
         cursor.output().cloned().zip(cursor.output_variables().cloned()).ok_or(ServiceError::Internal)?;
-    require_output(call, &output, bypass_validation).await?;
+    if authorized.is_none() {
+        require_output(call, &output, bypass_validation).await?;
+    }
     let rows = OutputRows {
         cursor: Some(cursor),
         context: call.context.clone(),
@@ -150,6 +156,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         _given_up: given_up,
     };
     let written = call.write(0, move |mut write| async move {
+        write.depend_on(opened_at);
         write_rows(&mut write, rows, &output, &database, bypass_validation).await
     });
     let page = Page {
@@ -182,6 +189,12 @@ pub async fn reply(
 
 fn is_output(stage: &Document) -> bool {
     stage.contains_key("$out") || stage.contains_key("$merge")
+}
+
+/// The pipeline's last stage, parsed alone, if that stage is `$out` or `$merge`.
+fn last_output(query: &AggregateQuery) -> Result<Option<Output>, DocumentError> {
+    let Some(last) = query.pipeline.last().filter(|stage| is_output(stage)) else { return Ok(None) };
+    Ok(Pipeline::parse(std::slice::from_ref(last), &query.variables)?.output().cloned())
 }
 
 async fn require_output(call: &Call, output: &Output, bypass_validation: bool) -> Result<(), ServiceError> {

@@ -29,6 +29,7 @@ impl CappedCopy {
     /// # Errors
     /// The source is no plain collection, the target exists, or the leader has changed.
     pub async fn run(self, write: &mut Write) -> Result<u64, ServiceError> {
+        write.depend_on(write.serving().engine.databases().published_index());
         let missing = || DocumentError::namespace_not_found("the source collection does not exist");
         let database = write.existing_database(&self.source.database).await?.ok_or_else(missing)?;
         let source =

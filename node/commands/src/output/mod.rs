@@ -5,6 +5,7 @@
 //! - `$out` replaces its target in the last entry: until then the old collection exists, and an error leaves it
 //!   unchanged. All entries have the same term; the remains of an interrupted `$out` are recognized by an older term.
 //! - `$merge` writes row by row. An error stops it, and earlier writes remain, as in MongoDB.
+//! - No row that was read before a restore of the target's tenant is written after that restore.
 
 mod capped_copy;
 mod merge;

@@ -9,6 +9,8 @@
 //!   once for all. Parts are numbered per database.
 //! - A [barrier](Refusal::is_barrier) fails the whole call only if nothing has taken effect. Otherwise it refuses the
 //!   remaining statements of its database.
+//! - Deletes pass the barrier of a quota in an unordered batch without a retry token. With a token they can't: a refused statement
+//!   takes no part number, so a retry that finds room would give that statement the stored result of the delete.
 
 use std::ops::Range;
 
@@ -162,7 +164,11 @@ pub async fn run_in_databases(
             }
             match inserts.filter(|_| target.barrier.is_none()) {
                 Some(true) => match write.database_or_new(target.name).await {
-                    Err(ServiceError::Refused(refusal)) if refusal.is_barrier() && is_split_by_locks => {
+                    // `IllegalOperation` refuses one name, such as that of a removed tenant.
+                    Err(ServiceError::Refused(refusal))
+                        if is_split_by_locks
+                            && (refusal.is_barrier() || refusal.code == ErrorCode::IllegalOperation) =>
+                    {
                         target.barrier = Some(refusal);
                     }
                     created => _ = created?,
@@ -174,15 +180,25 @@ pub async fn run_in_databases(
     }
     let mut outcomes = Vec::with_capacity(count);
     let mut applied_index = 0;
+    let can_skip = !ordered && !write.commands.can_be_retried() && !write.is_in_transaction();
+    let passes = |barrier: Option<&Refusal>, index| {
+        can_skip
+            && barrier.is_some_and(|refusal| refusal.code == ErrorCode::TenantQuotaExceeded)
+            && matches!(statement(index), Ok(Statement::Delete(_)))
+    };
     let mut next = 0;
     while next < count {
-        let end = (next..count).find(|index| database_of(*index) != database_of(next)).unwrap_or(count);
         let target = &mut targets[database_of(next)];
+        let is_passing = passes(target.barrier.as_ref(), next);
+        let is_alike = |index| {
+            database_of(index) == database_of(next) && passes(target.barrier.as_ref(), index) == is_passing
+        };
+        let end = (next..count).find(|index| !is_alike(*index)).unwrap_or(count);
         let before = outcomes.len();
         if is_split_by_locks {
             target.check_lock(write);
         }
-        if target.barrier.is_none() {
+        if target.barrier.is_none() || is_passing {
             let rules = Rules { ordered, bypass_validation };
             write.commands.swap_part(&mut target.next_part);
             let ran =
@@ -190,9 +206,12 @@ pub async fn run_in_databases(
             let ran = ran.await;
             write.commands.swap_part(&mut target.next_part);
             target.barrier = match ran {
-                Ok(()) => barrier_among(&outcomes[before..]).cloned(),
+                Ok(()) => barrier_among(&outcomes[before..]).cloned().or(target.barrier.take()),
                 Err(ServiceError::Refused(refusal))
-                    if refusal.is_barrier() && (is_split_by_locks || write.has_taken_effect()) =>
+                    if refusal.is_barrier()
+                        && (is_split_by_locks
+                            || write.has_taken_effect()
+                            || (next..count).any(|index| passes(Some(&refusal), index))) =>
                 {
                     Some(refusal)
                 }
@@ -211,14 +230,17 @@ pub async fn run_in_databases(
             {
                 return Err(refusal.clone().into());
             }
-            while outcomes.len() < end && !has_ended(&outcomes) {
+            while outcomes.len() < end
+                && !has_ended(&outcomes)
+                && (is_passing || !passes(Some(refusal), outcomes.len()))
+            {
                 outcomes.push(Outcome { index: outcomes.len(), result: Err(refusal.clone()) });
             }
         }
         if has_ended(&outcomes) {
             break;
         }
-        next = end;
+        next = outcomes.len();
     }
     // A statement that finds its database dropped has no entry, and the client must not read an earlier state next.
     if let [_, .., Outcome { result: Ok(last), .. }] = &outcomes[..]
@@ -239,7 +261,7 @@ struct Target<'a> {
     /// Without a database, updates and deletions find nothing, and propose nothing either.
     is_there: bool,
     next_part: u32,
-    /// The lock, quota or full disk that it has met. It holds for the rest of the batch, because running statements after
+    /// The lock, restore, quota or full disk that it has met. It holds for the rest of the batch, because running statements after
     /// skipped ones would give them other parts than a retry does.
     barrier: Option<Refusal>,
 }

@@ -87,6 +87,12 @@ impl Write {
         self.commands.origin = Origin::Member;
     }
 
+    /// Notes that the write stores what its call has read at the log index `index` or later. A later restore of the
+    /// target's tenant then refuses the write. Without this note, only a restore after the write's first part does.
+    pub(crate) fn depend_on(&mut self, index: u64) {
+        self.commands.depends_on.get_or_insert(index);
+    }
+
     /// Whether it is a statement of a transaction.
     pub fn is_in_transaction(&self) -> bool {
         self.transaction.is_some()
@@ -336,6 +342,11 @@ impl Write {
         self.admit(name)?;
         self.serving.engine.tenants().check_new_name(name)?;
         if self.commands.origin == Origin::Client {
+            if let Some((tenant, since)) =
+                self.serving.engine.tenants().of_name(name).zip(self.commands.depends_on)
+            {
+                self.serving.engine.databases().gate().check_not_restored(tenant, since)?;
+            }
             let room = self.serving.engine.databases().gate().check_room_for_database(name);
             room.map_err(|error| ServiceError::from_storage("check a quota", &error))?;
         }

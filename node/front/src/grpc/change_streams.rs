@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use coffer_access::Identity;
 use coffer_commands::{Caller, Command, Context};
-use coffer_memory::Account;
+use coffer_memory::{Account, Bill};
 use coffer_proto::v1::change_streams_server::ChangeStreams;
 use coffer_proto::v1::{WatchRequest, WatchResponse};
 use coffer_replica::{Deadline, MemberState, NotServing, ServiceError};
@@ -68,10 +68,13 @@ async fn open(
         return Err(not_supported("Cannot open a change stream in a transaction").into());
     }
     let deadline = deadline(metadata, context.member.limits())?;
-    let Batch { cursor: id, namespace, response } = run(context, who, deadline, aggregate(&request)?).await?;
+    let bill = context.member.requests().new_bill();
+    let Batch { cursor: id, namespace, response } =
+        run(context, who, &bill, deadline, aggregate(&request)?).await?;
     let cursor = Cursor {
         context: context.clone(),
         who: who.clone(),
+        bill,
         id,
         namespace,
         batch_size: batch_size(&request),
@@ -102,11 +105,12 @@ async fn open(
 async fn run(
     context: &Context,
     who: &Identity,
+    bill: &Bill,
     deadline: Deadline,
     command: Command,
 ) -> Result<Batch, ServiceError> {
     let caller = Caller { identity: who.clone(), driver: None };
-    let reply = coffer_commands::run(context, caller, deadline, command, Vec::new()).await;
+    let reply = coffer_commands::run_piece(context, caller, deadline, command, bill).await;
     Batch::of(&reply.map_err(|error| context.access.redact(error))?.bytes)
 }
 
@@ -114,6 +118,8 @@ async fn run(
 struct Cursor {
     context: Context,
     who: Identity,
+    /// All commands of the stream share this bill, because the client has sent one request.
+    bill: Bill,
     id: i64,
     namespace: String,
     batch_size: i64,
@@ -143,7 +149,7 @@ impl Cursor {
     async fn next(&self) -> Result<WatchResponse, ServiceError> {
         let deadline = Deadline::after(self.context.member.limits().max_deadline);
         let command = get_more(self.id, &self.namespace, self.batch_size);
-        Ok(run(&self.context, &self.who, deadline, command).await?.response)
+        Ok(run(&self.context, &self.who, &self.bill, deadline, command).await?.response)
     }
 }
 

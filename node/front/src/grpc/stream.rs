@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use coffer_commands::cursors::{Rows, StreamPlace};
-use coffer_memory::Consumer;
+use coffer_memory::{Bill, Consumer};
 use coffer_proto::v1::FindResponse;
 use coffer_replica::{
     Deadline, Gate, GivenUp, Member, MemberState, NotServing, ServiceError, Weight, blocking,
@@ -97,16 +97,18 @@ pub struct CursorTask {
 }
 
 impl CursorTask {
-    /// Begins to read on, for the consumer of the present request; `first` was read already.
+    /// Begins to read on, for the consumer and on the bill of the present request; `first` was read already.
     pub fn start(self, first: FindResponse, given_up: GivenUp) -> FindStream {
         let (sender, queue) = mpsc::channel(QUEUE);
         let fault = Arc::new(OnceLock::new());
         let rest = Rest { queue, fault: fault.clone(), ended: false, _given_up: given_up };
         let consumer = Consumer::current();
+        let bill = Bill::current().unwrap_or_else(|| self.member.requests().new_bill());
         tokio::spawn(async move {
             let member = self.member.clone();
             let reading = Reading {
                 consumer,
+                bill,
                 applied_index: self.applied_index,
                 batch_documents: self.batch_documents,
                 batch_bytes: self.batch_bytes,
@@ -138,6 +140,7 @@ impl CursorTask {
 /// How batches are read.
 struct Reading {
     consumer: Consumer,
+    bill: Bill,
     applied_index: u64,
     batch_documents: usize,
     batch_bytes: usize,
@@ -157,6 +160,7 @@ async fn read_on(
         applied_index,
         batch_documents,
         batch_bytes,
+        ref bill,
         ref reads,
         ref member,
         ref database,
@@ -181,7 +185,7 @@ async fn read_on(
                 Ok((cursor, documents))
             });
             (cursor, documents) =
-                member.requests().run(consumer, Weight::Light, held, &deadline, read).await?;
+                member.requests().run_piece((consumer, bill), Weight::Light, held, &deadline, read).await?;
         }
         // The end is seen late where nothing more matches.
         if documents.is_empty() {

@@ -67,13 +67,16 @@ pub(super) async fn answer(
 }
 
 /// Builds one request from `request` and the consecutive joinable inserts at the front of `waiting` that have the same
-/// term, origin, feature version and event setting. Returns `None` if `request` is not joinable, or no insert can join it.
+/// term, origin, dependency, feature version and event setting. Returns `None` if `request` is not joinable, or no insert can join it.
 fn combined_request(request: &Request, waiting: &VecDeque<Job>) -> Option<Request> {
     let first = joinable(request)?;
     let is_alike = |next: &&Command| (next.feature, next.skips_events) == (first.feature, first.skips_events);
     let joiners = waiting.iter().map_while(|job| match &job.work {
         Work::Write(next, _)
-            if next.term == request.term && next.origin == request.origin && !job.caller.is_closed() =>
+            if next.term == request.term
+                && next.origin == request.origin
+                && next.depends_on == request.depends_on
+                && !job.caller.is_closed() =>
         {
             joinable(next).filter(is_alike)
         }
@@ -83,6 +86,7 @@ fn combined_request(request: &Request, waiting: &VecDeque<Job>) -> Option<Reques
     let commands = [first].into_iter().chain(joiners).take(MAX_CALLS).cloned().collect();
     Some(Request {
         origin: request.origin,
+        depends_on: request.depends_on,
         ..Request::new(request.term, commands, Grouping::Shared { ordered: false })
     })
 }

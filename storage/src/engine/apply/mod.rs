@@ -114,7 +114,10 @@ impl Applier {
                     CommandResult::default()
                 }
                 Content::Command(command) => {
-                    switched.extend(switched_databases(&command).map(|database| (database, log_id.index)));
+                    for database in switched_databases(&command) {
+                        self.databases.gate().note_switch(database, log_id.index);
+                        switched.push((database, log_id.index));
+                    }
                     batch.dated(&log_id, &command, |batch| apply_command(batch, &log_id, &command))?
                 }
             };

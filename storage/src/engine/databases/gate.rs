@@ -9,6 +9,7 @@
 //! - Callers authorize a request first, because a refusal reveals the tenant's state.
 //! - No write of a client follows a refusing record of its tenant in the log. The leader [closes](Gate::close) the gate, lets each
 //!   of the tenant's sequencers pass on what it has admitted, and only then proposes the record.
+//! - No write of a client that [depends on](Gate::check_not_restored) the state before a restore in place follows that restore's switch.
 
 use std::sync::Arc;
 
@@ -93,6 +94,42 @@ impl Gate<'_> {
     pub(crate) fn admit_write(self, id: DatabaseId) -> Result<(), StorageError> {
         // Planted: what was admitted when it began is not checked again.
         if planted!(WriteAfterRemoval) { Ok(()) } else { self.admit_id(id) }
+    }
+
+    /// Notes that the entry `index` switches the database `id` to restored collections. Call this before the entry is published,
+    /// because the publication lets the database's sequencer go on. A restore into a copy replaces no data, and is ignored.
+    pub(in crate::engine) fn note_switch(self, id: DatabaseId, index: u64) {
+        let Some(tenant) = self.0.tenant_of(id) else { return };
+        let is_copy = self
+            .tenants()
+            .is_ok_and(|tenants| tenants.all().any(|(record, _)| record.copy_databases.contains(&id.0)));
+        if !is_copy {
+            *self.0.key_state(tenant).last_restore.lock() = index;
+        }
+    }
+
+    /// Refuses a write that depends on the state at the log index `since`, if `tenant` was restored in place after that index. The
+    /// write would mix the replaced state with the restored one. The check covers the whole tenant, because a write can create
+    /// a database that the switch didn't know.
+    ///
+    /// # Errors
+    /// `TenantRestored`.
+    pub fn check_not_restored(self, tenant: TenantId, since: u64) -> Result<(), DocumentError> {
+        if *self.0.key_state(tenant).last_restore.lock() <= since {
+            return Ok(());
+        }
+        let why = "the tenant was restored to another moment after this write or transaction began, which has undone its \
+                   changes: check the restored data before you send it again";
+        Err(DocumentError::new(ErrorCode::TenantRestored, why))
+    }
+
+    /// As [`Self::check_not_restored`], for the tenant of the database `id`. A database without a tenant passes.
+    ///
+    /// # Errors
+    /// `Locked`, with the code `TenantRestored`.
+    pub(crate) fn admit_since(self, id: DatabaseId, since: u64) -> Result<(), StorageError> {
+        let Some(tenant) = self.0.tenant_of(id) else { return Ok(()) };
+        self.check_not_restored(tenant, since).map_err(StorageError::Locked)
     }
 
     /// Checks that the quota of the tenant that has the name `name` allows a new database.

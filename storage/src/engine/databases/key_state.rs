@@ -57,6 +57,8 @@ pub struct TenantKeyState {
     changed: (Mutex<()>, Condvar),
     /// The tenant's size, as last measured for its storage quota.
     pub(super) measurement: Mutex<Option<Measurement>>,
+    /// The log index of the last switch of a restore in place; 0 if this process has applied none.
+    pub(super) last_restore: Mutex<u64>,
 }
 
 /// What this member has of a tenant's key.
@@ -117,6 +119,7 @@ impl TenantKeyState {
             signals,
             changed: Default::default(),
             measurement: Mutex::default(),
+            last_restore: Mutex::default(),
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | what a tenant stores | how its quota limits that |
 //! | --- | --- |
-//! | documents and indexes, also in the temporary collections of `$out` | writes that add data are refused at the quota |
+//! | documents, indexes and definitions, also in the temporary collections of `$out` | writes that add data are refused at the quota |
 //! | events of change streams | the oldest are trimmed to the room that is left; writes are refused at twice the quota |
 //! | copies that a restore has made beside the databases | they count only for writes to a copy |
 //!
@@ -42,7 +42,7 @@ const PAUSE_FACTOR: u32 = 9;
 /// About how many bytes some databases take on this member.
 #[derive(Clone, Copy, Default)]
 struct Size {
-    /// Documents and indexes.
+    /// Documents, indexes and definitions.
     data: u64,
     events: u64,
 }

@@ -7,6 +7,7 @@ use coffer_proto::internal::v1::{
     ClosedDatabaseStats, CollectionDefinition, CollectionOptions, CollectionRecord, TimeSeries,
     ValidationAction, ValidationLevel,
 };
+use prost::Message;
 
 use crate::{
     engine::state::State,
@@ -81,7 +82,7 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
     Ok(state.collections()?.into_iter().filter(|record| is_listed(&record.name)).map(summary).collect())
 }
 
-/// About how many bytes the documents and indexes of a database take, without its events and the collections of a running restore. Deleted
+/// About how many bytes the documents, indexes and definitions of a database take, without its events and the collections of a running restore. Deleted
 /// documents count until they are compacted.
 ///
 /// # Errors
@@ -91,6 +92,13 @@ pub fn stored_bytes(state: &State) -> Result<u64, StorageError> {
     for record in state.collections()?.iter().filter(|record| !is_staged(&record.name)) {
         let id = CollectionId(record.id);
         let catalog = state.catalog().collection(id);
+        // Definitions are measured exactly, because RocksDB's estimate is far off for a few large values.
+        let indexes = catalog.indexes.iter().map(|index| index.record.encoded_len());
+        let search_indexes = catalog.search_indexes.iter().map(|index| index.record.encoded_len());
+        let definitions = record.encoded_len()
+            + catalog.options.encoded_len()
+            + indexes.chain(search_indexes).sum::<usize>();
+        bytes += definitions as u64;
         for prefix in catalog.entry_prefixes().chain([Key::documents(id), Key::sequence(id, &[])]) {
             bytes += approximate_size(state.instance.db(), &prefix, &Key::after_prefix(&prefix))
                 .map_err(|error| StorageError::io(format!("measure {}", state.instance.name()), error))?;

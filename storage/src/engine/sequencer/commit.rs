@@ -68,6 +68,7 @@ impl Commit {
         let mut read = Vec::new();
         for (sequencer, (&id, part)) in sequencers.iter().zip(&self.transaction.parts) {
             manager.databases().gate().admit_write(id)?;
+            manager.databases().gate().admit_since(id, self.transaction.index())?;
             let state_of = if part.written.is_empty() { Databases::state } else { writable_state };
             let newest = state_of(manager.databases(), id)?.with_overlay(sequencer.overlay.clone());
             if let Some(reads) = &part.reads {

@@ -18,6 +18,7 @@ pub struct Continuation(Arc<Remembered>);
 struct Remembered {
     worklist: Worklist,
     basis: Mutex<Option<Position>>,
+    read_index: Mutex<Option<u64>>,
     has_seen_no_match: AtomicBool,
 }
 
@@ -35,6 +36,11 @@ impl Continuation {
     /// match may be among them.
     pub(super) fn basis(&self) -> MutexGuard<'_, Option<Position>> {
         self.0.basis.lock()
+    }
+
+    /// The log index of the last state in which the statement has passed documents without an entry.
+    pub(super) fn read_index(&self) -> MutexGuard<'_, Option<u64>> {
+        self.0.read_index.lock()
     }
 
     /// Whether a search of one state, from start to end, has found nothing.

@@ -2,6 +2,7 @@
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, SearchIndexChange, command::Action};
+use prost::Message;
 
 use super::Origin;
 use crate::{
@@ -12,6 +13,9 @@ use crate::{
     error::StorageError,
     instance::Key,
 };
+
+/// The size of a BSON document without fields.
+const EMPTY_DOCUMENT_BYTES: usize = 5;
 
 /// Checks that there is room for the `changes` that a command makes in `database`.
 ///
@@ -25,9 +29,23 @@ pub fn check_command(
 ) -> Result<(), StorageError> {
     let check_growth = || check_growth(databases, database, changes, origin);
     match &command.action {
-        Some(
-            Action::Insert(_) | Action::Update(_) | Action::CreateCollection(_) | Action::CreateIndexes(_),
-        ) => check_growth(),
+        Some(Action::Insert(_) | Action::Update(_)) => check_growth(),
+        // Applications ensure their collections and indexes when they start, and must be able to start in order to delete.
+        Some(Action::CreateCollection(_) | Action::CreateIndexes(_))
+            if takes_ids(changes) || !changes.catalog_changes().is_empty() =>
+        {
+            check_growth()
+        }
+        Some(Action::ModifyCollection(action)) => {
+            // Only validators and the pipelines of views can be large. Other options, such as an expiry, can free room.
+            let has_validator =
+                action.validator.as_ref().is_some_and(|validator| validator.len() > EMPTY_DOCUMENT_BYTES);
+            if (has_validator || action.view_pipeline.is_some()) && !changes.catalog_changes().is_empty() {
+                return check_quota_of(databases, database, changes, origin);
+            }
+            note_growth(databases, database, action.encoded_len());
+            Ok(())
+        }
         Some(Action::ChangeSearchIndexes(action)) if action.change() != SearchIndexChange::Drop => {
             check_growth()
         }
@@ -47,10 +65,15 @@ pub fn check_commit(
     database: DatabaseId,
     changes: &Changes,
 ) -> Result<(), StorageError> {
-    match changes.with_prefix(Key::DOCUMENTS).any(|(_, value)| value.is_some()) {
+    match takes_ids(changes) || changes.with_prefix(Key::DOCUMENTS).any(|(_, value)| value.is_some()) {
         true => check_growth(databases, database, changes, Origin::Client),
         false => check_delete(databases, database, changes),
     }
+}
+
+/// Whether `changes` create a collection or an index.
+fn takes_ids(changes: &Changes) -> bool {
+    changes.get(Key::NEXT_ID).is_some()
 }
 
 fn check_growth(
@@ -60,6 +83,15 @@ fn check_growth(
     origin: Origin,
 ) -> Result<(), StorageError> {
     databases.space().check_growth().map_err(StorageError::DiskFull)?;
+    check_quota_of(databases, database, changes, origin)
+}
+
+fn check_quota_of(
+    databases: &Databases,
+    database: DatabaseId,
+    changes: &Changes,
+    origin: Origin,
+) -> Result<(), StorageError> {
     let is_limited = origin == Origin::Client && databases.tenant_of(database).is_some();
     match is_limited.then(|| databases.name(database)).flatten() {
         Some(name) => check_quota(databases, &name, changes.size_in_bytes()),

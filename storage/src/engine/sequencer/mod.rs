@@ -38,6 +38,7 @@ use super::{
     SHORT_BYTES,
     apply::databases_of,
     cost_of_byte,
+    databases::Databases,
     evaluate::{Effect, Evaluator, Leading, evaluate},
     state::{Changes, State},
     transaction::{Holder, Queued, TransactionManager},
@@ -69,6 +70,9 @@ pub struct Request {
     pub continuation: Continuation,
     /// Whose write it is.
     pub origin: Origin,
+    /// The log index of the earliest state that the call has read or written; `None` if the request depends on no earlier step
+    /// of its call. A later restore of the database's tenant refuses the request.
+    pub depends_on: Option<u64>,
 }
 
 /// Whose write a request is.
@@ -178,6 +182,15 @@ impl Request {
             meter: Meter::current(),
             continuation: Continuation::default(),
             origin: Origin::Client,
+            depends_on: None,
+        }
+    }
+
+    /// Refuses a client's request to `database` that continues work from before a restore of that database's tenant.
+    fn check_not_restored(&self, databases: &Databases, database: DatabaseId) -> Result<(), StorageError> {
+        match self.depends_on.or_else(|| *self.continuation.read_index()) {
+            Some(since) if self.origin == Origin::Client => databases.gate().admit_since(database, since),
+            _ => Ok(()),
         }
     }
 
@@ -325,6 +338,10 @@ impl Sequencer {
         };
         for command in &request.commands {
             let added = evaluate_contained(state, command, evaluator, leading).and_then(|effect| {
+                // A retry still gets the results of the parts that took effect before a restore.
+                if !effect.result.replayed {
+                    request.check_not_restored(manager.databases(), self.database)?;
+                }
                 match request.grouping {
                     _ if effect.result.replayed && effect.result.applied_index == 0 => Ok(Added::Repeated),
                     Grouping::Shared { .. } if !effect.result.resume_after.is_empty() => {
@@ -361,12 +378,12 @@ impl Sequencer {
                 _ if !draft.is_empty() => break,
                 Ok(Added::Locked(queued)) => {
                     if !continuation.worklist().is_empty() {
-                        self.note_basis(continuation);
+                        self.note_basis(continuation, state);
                     }
                     return Ok(Step::Locked(queued));
                 }
                 Ok(Added::Unfinished(after)) if request.grouping == Grouping::Alone => {
-                    self.note_basis(continuation);
+                    self.note_basis(continuation, state);
                     return Ok(Step::Search(Box::new(Search::new(state.clone(), request, after))));
                 }
                 // Apply gives every stored result its log index, so its first try is pending.
@@ -400,8 +417,9 @@ impl Sequencer {
         Ok(Step::Span(proposals, results))
     }
 
-    /// Notes that a statement goes on, without an entry, from what it has seen of the pending proposals.
-    fn note_basis(&self, continuation: &Continuation) {
+    /// Notes that a statement goes on, without an entry, from what it has seen of `state` and the pending proposals.
+    fn note_basis(&self, continuation: &Continuation, state: &State) {
+        *continuation.read_index() = Some(state.index);
         *continuation.basis() = self.pending.back().map(|last| last.position.clone());
     }
 

@@ -237,6 +237,9 @@ impl Transaction {
     ) -> Result<Result<CommandResult, Conflict>, StorageError> {
         let name = collection_of(command)?;
         let id = databases_of(command)[0];
+        if !self.can_restart() {
+            manager.databases.gate().admit_since(id, self.index())?;
+        }
         let worklist = self.worklist.clone();
         let part = self.part(manager, id)?;
         if let Some(refusal) = refuse_by_kind(&part.own, command, name)? {

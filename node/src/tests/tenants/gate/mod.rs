@@ -1,6 +1,8 @@
 //! The gate that every use of a tenant's database passes. What it shows to other users is in `access/tenants.rs`.
 
+mod billing;
 mod quota;
+mod restores;
 mod states;
 mod twins;
 
@@ -13,11 +15,12 @@ use coffer_proto::message;
 use rand::RngExt;
 
 use super::set_rule;
-use crate::tests::mongo::Wire;
+use crate::tests::mongo::{Wire, session};
 use crate::tests::{ReplicaSet, TestMember, limits};
 
 const SUSPENDED: i32 = 770_000_003;
 const OVER_QUOTA: i32 = 770_000_004;
+const RESTORED: i32 = 770_000_005;
 
 /// One member, on which the first write to a database `NAME_...` creates the tenant NAME.
 struct Tenancy {
@@ -80,4 +83,20 @@ fn code_of(reply: &Document) -> i32 {
     let first =
         reply.get_array("writeErrors").or_else(|_| of_bulk()).ok().and_then(|all| all.first()?.as_document());
     first.unwrap_or(reply).get_i32("code").unwrap_or(0)
+}
+
+/// `command` in the first transaction of the session `id`.
+fn within(id: u8, mut command: Document) -> Document {
+    command.extend(doc! { "lsid": session(id), "txnNumber": 1_i64, "autocommit": false });
+    command
+}
+
+/// Begins a transaction of the session `id` with `command`.
+async fn begin(wire: &mut Wire, id: u8, mut command: Document) {
+    command.insert("startTransaction", true);
+    wire.ok(within(id, command)).await;
+}
+
+async fn commit(wire: &mut Wire, id: u8) -> i32 {
+    wire.code(within(id, doc! { "commitTransaction": 1, "$db": "admin" })).await
 }

@@ -1,11 +1,12 @@
 //! The ways in which a tenant could store more than its quota.
 
-use bson::doc;
+use bson::{Document, doc};
 use coffer_proto::v1::InsertRequest;
 
-use super::{OVER_QUOTA, Tenancy, code_of};
+use super::{OVER_QUOTA, Tenancy, begin, code_of, commit};
 use crate::tests::commands::code;
-use crate::tests::tenants::{eventually, insert};
+use crate::tests::mongo::session;
+use crate::tests::tenants::{count, eventually, insert};
 
 const MIB: u64 = 1 << 20;
 const INVALID_NAMESPACE: i32 = 73;
@@ -102,5 +103,79 @@ async fn events_count_as_usage_and_are_trimmed_to_the_quota() {
         bytes => Err(bytes),
     })
     .await;
+    tenancy.set.stop().await;
+}
+
+/// Starts a member whose tenant acme is far beyond its quota, with 100 documents and an index in `acme_shop.c`.
+async fn start_at_the_quota() -> Tenancy {
+    let mut tenancy = Tenancy::start().await;
+    tenancy.insert_noise("acme_shop", 100).await;
+    tenancy.wire.ok(create_index("c", "a")).await;
+    tenancy.set_quota("acme", MIB / 8).await;
+    tenancy
+}
+
+fn create_index(collection: &str, field: &str) -> Document {
+    doc! { "createIndexes": collection, "indexes": [{ "key": { field: 1 }, "name": field }], "$db": "acme_shop" }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_quota_refuses_only_new_indexes_and_collections_also_in_transactions() {
+    let mut tenancy = start_at_the_quota().await;
+    let create = |name: &str| doc! { "create": name, "$db": "acme_shop" };
+    tenancy.wire.ok(create_index("c", "a")).await;
+    assert_ne!(code_of(&tenancy.wire.run(create("c")).await), OVER_QUOTA);
+    let view = doc! { "create": "v", "viewOn": "c", "pipeline": [], "$db": "acme_shop" };
+    for command in [create_index("c", "b"), create("new"), view] {
+        assert_eq!(tenancy.wire.code(command).await, OVER_QUOTA);
+    }
+    for (id, command) in [(1, create_index("new", "a")), (2, create("new"))] {
+        begin(&mut tenancy.wire, id, command).await;
+        assert_eq!(commit(&mut tenancy.wire, id).await, OVER_QUOTA);
+    }
+    let delete = doc! { "delete": "c", "deletes": [{ "q": {}, "limit": 1 }], "$db": "acme_shop" };
+    begin(&mut tenancy.wire, 3, delete).await;
+    tenancy.wire.ok(super::within(3, doc! { "commitTransaction": 1, "$db": "admin" })).await;
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn validators_and_views_count_toward_the_quota() {
+    let mut tenancy = Tenancy::start().await;
+    let filter = |fill: &str| doc! { "a": { "$ne": fill.repeat(50_000) } };
+    tenancy.wire.ok(doc! { "create": "c", "validator": filter("a"), "$db": "acme_shop" }).await;
+    let view =
+        doc! { "create": "v", "viewOn": "c", "pipeline": [{ "$match": filter("a") }], "$db": "acme_shop" };
+    tenancy.wire.ok(view).await;
+    // Events alone would refuse writes only at twice the quota.
+    tenancy.set_quota("acme", 100_000).await;
+
+    let validate = |validator| doc! { "collMod": "c", "validator": validator, "$db": "acme_shop" };
+    let change_view =
+        doc! { "collMod": "v", "viewOn": "c", "pipeline": [{ "$match": filter("b") }], "$db": "acme_shop" };
+    for command in [doc! { "create": "new", "$db": "acme_shop" }, validate(filter("b")), change_view] {
+        assert_eq!(tenancy.wire.code(command).await, OVER_QUOTA);
+    }
+    tenancy.wire.ok(validate(filter("a"))).await;
+    tenancy.wire.ok(validate(doc! {})).await;
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletes_follow_a_refused_insert_unless_the_batch_can_be_retried() {
+    let mut tenancy = start_at_the_quota().await;
+    let insert = doc! { "insert": 0, "document": {} };
+    let delete = doc! { "delete": 0, "filter": {}, "multi": false };
+    let mut bulk = doc! {
+        "bulkWrite": 1, "ordered": false, "nsInfo": [{ "ns": "acme_shop.c" }], "$db": "admin",
+        "ops": [&insert, &delete, &delete, &insert, &insert, &delete, &insert],
+    };
+    let reply = tenancy.wire.ok(bulk.clone()).await;
+    let counts = ["nInserted", "nDeleted", "nErrors"].map(|field| reply.get_i32(field).unwrap());
+    assert_eq!((code_of(&reply), counts), (OVER_QUOTA, [0, 3, 4]));
+
+    bulk.extend(doc! { "lsid": session(1), "txnNumber": 1_i64 });
+    assert_eq!(code_of(&tenancy.wire.run(bulk).await), OVER_QUOTA);
+    assert_eq!(count(&tenancy.client, "acme_shop").await.unwrap(), 97);
     tenancy.set.stop().await;
 }

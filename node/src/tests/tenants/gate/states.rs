@@ -11,30 +11,14 @@ use coffer_replica::PausePoint;
 use coffer_testkit::planted::{Bug, assert_found};
 use futures::future::join_all;
 
-use super::{SUSPENDED, Tenancy, code_of};
+use super::{SUSPENDED, Tenancy, begin, code_of, commit, within};
 use crate::tests::commands::{batch, code};
-use crate::tests::mongo::{Wire, session};
+use crate::tests::mongo::Wire;
 use crate::tests::tenants::{count, insert, set_rule, start_with_backups, until_details};
 use crate::tests::{batches, bson, until};
 
-/// `command` in the first transaction of the session `id`.
-fn within(id: u8, mut command: Document) -> Document {
-    command.extend(doc! { "lsid": session(id), "txnNumber": 1_i64, "autocommit": false });
-    command
-}
-
 fn increment() -> Document {
     doc! { "update": "c", "updates": [{ "q": { "_id": 1 }, "u": { "$inc": { "n": 1 } } }], "$db": "acme_shop" }
-}
-
-/// Begins a transaction of the session `id` with `command`.
-async fn begin(wire: &mut Wire, id: u8, mut command: Document) {
-    command.insert("startTransaction", true);
-    wire.ok(within(id, command)).await;
-}
-
-async fn commit(wire: &mut Wire, id: u8) -> i32 {
-    wire.code(within(id, doc! { "commitTransaction": 1, "$db": "admin" })).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -235,5 +219,21 @@ async fn the_members_own_work_goes_on_for_a_suspended_tenant() {
     assert_eq!(count(&tenancy.client, "acme_shop").await.unwrap_err().code(), Some(SUSPENDED));
     let removed = tenancy.client.tenants().remove("acme", true).await.unwrap();
     assert_eq!(removed.dropped_databases, ["acme_shop"]);
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_tenant_fails_only_its_own_statements_of_a_batch() {
+    const ILLEGAL_OPERATION: i32 = 20;
+    let mut tenancy = Tenancy::start().await;
+    insert(&tenancy.client, "acme_shop", vec![doc! {}]).await;
+    tenancy.client.tenants().remove("acme", true).await.unwrap();
+    let bulk = doc! {
+        "bulkWrite": 1, "ordered": false, "$db": "admin",
+        "ops": [{ "insert": 0, "document": {} }, { "insert": 1, "document": {} }],
+        "nsInfo": [{ "ns": "acme_shop.c" }, { "ns": "globex_shop.c" }],
+    };
+    let reply = tenancy.wire.ok(bulk).await;
+    assert_eq!((code_of(&reply), reply.get_i32("nInserted").unwrap()), (ILLEGAL_OPERATION, 1));
     tenancy.set.stop().await;
 }
