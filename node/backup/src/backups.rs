@@ -48,8 +48,8 @@ pub struct Backups {
     /// Runs the commands by which a restore writes documents.
     pub commands: Context,
     pub(crate) limits: BackupLimits,
-    /// The backup that this member's data directory was restored from; empty if the directory was not restored.
-    pub(crate) origin: String,
+    /// The backup that this member's data directory was restored from.
+    pub(crate) origin: RestoreOrigin,
     /// The highest log index that any leader has reported as shipped. The log is kept from there on.
     pub(crate) shipped_index: watch::Sender<u64>,
     /// The progress of the backup or restore test that this member is running, or ran last.
@@ -64,9 +64,18 @@ pub struct Backups {
     runtime: Handle,
 }
 
+/// The restore that has filled a member's data directory. The default value stands for a directory that was not restored.
+#[derive(Clone, Debug, Default)]
+pub struct RestoreOrigin {
+    /// Identifies the restored state, and is the same on all members.
+    pub text: String,
+    /// The store that the restore has read, if the directory has a record of that.
+    pub store: Option<BackupStore>,
+}
+
 impl Backups {
     /// Creates the state for the member that `commands` run on. Must be called within a tokio runtime.
-    pub fn new(commands: Context, limits: BackupLimits, origin: String) -> Arc<Self> {
+    pub fn new(commands: Context, limits: BackupLimits, origin: RestoreOrigin) -> Arc<Self> {
         Arc::new(Self {
             member: commands.member.clone(),
             keys: commands.access.keys.clone(),

@@ -41,7 +41,7 @@ mod worker;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-pub use backups::{BackupLimits, Backups};
+pub use backups::{BackupLimits, Backups, RestoreOrigin};
 pub use error::BackupError;
 pub use extract::{Extract, Extracted};
 pub use leader::lead;

@@ -71,7 +71,7 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::NameOriginRequest>,
     ) -> Result<Response<pb::NameOriginResponse>, Status> {
         admit(&self.0.member, &request)?;
-        Ok(Response::new(pb::NameOriginResponse { origin: self.0.origin.clone() }))
+        Ok(Response::new(pb::NameOriginResponse { origin: self.0.origin.text.clone() }))
     }
 }
 

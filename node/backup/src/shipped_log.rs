@@ -120,14 +120,22 @@ impl ShippedLog {
 /// then abandoned those entries of the chain.
 fn is_abandoned(chain: &ListedChain, cmks: &Cmks, log: &LogStore) -> Result<bool> {
     let Some(committed) = log.committed().max(log.purged()) else { return Ok(false) };
-    let beyond = chain.segments.iter().filter(|name| name.first < name.end && name.end > committed.index + 1);
-    let last_term = match beyond.max_by_key(|name| name.end) {
-        Some(name) => chain.open(cmks)?.segment(*name)?.described(name.end - 1).map(|entry| entry.term),
-        None => {
-            chain.backups.last().filter(|backup| backup.log_index > committed.index).map(|backup| backup.term)
-        }
-    };
+    let last_term = last_term_from(chain, committed.index + 1, || Ok(chain.open(cmks)?))?;
     Ok(last_term.is_some_and(|term| term < *committed.leader_id))
+}
+
+/// The term of the last entry that `chain` has, in its log or in a backup; `None` if that entry is before the log index `first`. `open`
+/// gives the chain with its key, and is called only if a segment must be read.
+pub(crate) fn last_term_from(
+    chain: &ListedChain,
+    first: u64,
+    open: impl FnOnce() -> Result<Chain>,
+) -> Result<Option<u64>> {
+    let beyond = chain.segments.iter().filter(|name| name.first < name.end && name.end > first);
+    Ok(match beyond.max_by_key(|name| name.end) {
+        Some(name) => open()?.segment(*name)?.described(name.end - 1).map(|entry| entry.term),
+        None => chain.backups.last().filter(|backup| backup.log_index >= first).map(|backup| backup.term),
+    })
 }
 
 /// Whether the last entry of `chain` differs from the entry that `log` has committed at that index. False if either entry can't be read.

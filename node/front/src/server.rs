@@ -295,7 +295,11 @@ pub(crate) mod tests {
         let member = access.member.clone();
         let rotator = Rotator::new(access.keys.clone());
         let context = Context::new(access, SetNames::default());
-        let backups = Backups::new(context.clone(), coffer_backup::BackupLimits::default(), String::new());
+        let backups = Backups::new(
+            context.clone(),
+            coffer_backup::BackupLimits::default(),
+            coffer_backup::RestoreOrigin::default(),
+        );
         let server = spawn(context, rotator, backups, listener.into(), 8).unwrap();
         // One idle connection, one with a finished call, one with a watch.
         let _silent = TcpStream::connect(address).await.unwrap();

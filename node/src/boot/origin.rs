@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! RESTORING        exists while `cofferd restore` writes
-//! restored.json    {"format":1,"origin":TEXT,"log_index":N}; nothing secret in it
+//! restored.json    {"format":1,"origin":TEXT,"log_index":N,"store":{"url":URL,…}}; nothing secret in it
 //! ```
 //!
 //! Raft assumes that members with equal log ids have equal data. Members that were restored from different states can
@@ -14,8 +14,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use coffer_backup::RestoreOrigin;
 use coffer_backup::peers::ask_origin;
 use coffer_disk::machine_disk;
+use coffer_proto::v1::BackupStore;
 use coffer_replica::{Member, MemberState};
 use coffer_storage::LogStore;
 use serde::{Deserialize, Serialize};
@@ -39,9 +41,22 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Restored {
     format: u32,
     /// Identifies the state that was restored. Empty if the directory was not restored.
-    pub(crate) origin: String,
+    origin: String,
     /// The index of the last log entry when the restore ended. A later entry shows that Raft has run since.
     log_index: u64,
+    /// The store that was read. Members may be restored from different copies of a store, so this is no part of the origin. Absent if a
+    /// release before 0.4.0 has done the restore.
+    store: Option<SourceStore>,
+}
+
+/// The fields of a [`BackupStore`] that `cofferd restore` takes from its arguments.
+#[derive(Clone, Serialize, Deserialize)]
+struct SourceStore {
+    url: String,
+    endpoint: String,
+    region: String,
+    profile: String,
+    role_arn: String,
 }
 
 /// Reads and writes the files `RESTORING` and `restored.json` in the data directory with this path.
@@ -75,13 +90,20 @@ impl Origin {
         marked.map_err(|error| self.io("be written", error))
     }
 
-    /// Completes a restore: records its `origin` and the index of the last log entry, and removes the marker
+    /// Completes a restore: records its `origin`, the index of the last log entry and the `store`, and removes the marker
     /// `RESTORING`. The record is made durable first, so that no crash leaves restored data with neither file.
     ///
     /// # Errors
     /// The disk fails.
-    pub(crate) fn end_restore(&self, origin: &str, log_index: u64) -> Result<(), BootError> {
-        let text = serde_json::to_vec(&Restored { format: 1, origin: origin.to_owned(), log_index })
+    pub(crate) fn end_restore(
+        &self,
+        origin: &str,
+        log_index: u64,
+        store: BackupStore,
+    ) -> Result<(), BootError> {
+        let BackupStore { url, endpoint, region, profile, role_arn, .. } = store;
+        let store = Some(SourceStore { url, endpoint, region, profile, role_arn });
+        let text = serde_json::to_vec(&Restored { format: 1, origin: origin.to_owned(), log_index, store })
             .expect("it has only text keys");
         let disk = machine_disk();
         disk.write_synced(&self.0.join(RESTORED), &text)
@@ -117,6 +139,19 @@ impl Origin {
 }
 
 impl Restored {
+    /// What the member's backups and its ledger of places need to know about the restore.
+    pub(crate) fn into_origin(self) -> RestoreOrigin {
+        let store = self.store.map(|SourceStore { url, endpoint, region, profile, role_arn }| BackupStore {
+            url,
+            endpoint,
+            region,
+            profile,
+            role_arn,
+            lock: 0,
+        });
+        RestoreOrigin { text: self.origin, store }
+    }
+
     /// Checks that no peer was restored from another origin than this member, and waits without a time limit until
     /// every peer has answered. Does nothing if this member was not restored, or if its log has grown since the
     /// restore, which shows that an earlier start has passed this check.

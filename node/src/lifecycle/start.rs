@@ -70,7 +70,7 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
         member_id: config.cluster.member_id(),
         address: config.advertised_address().to_owned(),
     };
-    let origin = Origin::new(data_dir.path()).read()?.origin;
+    let origin = Origin::new(data_dir.path()).read()?.into_origin();
     let identity_file = IdentityFile::new(data_dir.path());
     let is_known =
         identity_file.check(&identity.cluster_id, identity.member_id)? || data_dir.log_dir().exists();

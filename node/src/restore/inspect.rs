@@ -27,7 +27,8 @@ pub(super) fn run(command: &BackupCommand) -> Result<(), RestoreError> {
     | BackupCommand::Undelete { store }
     | BackupCommand::Expire { store, .. }) = command;
     let encryption = encryption(store)?;
-    let Source { store: opened, cluster, catalog } = Source::read(&store.url, &store.source, &encryption)?;
+    let Source { store: opened, cluster, catalog, .. } =
+        Source::read(&store.url, &store.source, &encryption)?;
     let cmks = || cmks(&store.source, &encryption);
     let mut out = BufWriter::new(io::stdout().lock());
     let done = match command {

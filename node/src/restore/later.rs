@@ -3,6 +3,7 @@
 //!
 //! Invariant: the result depends only on the store, and never on a clock, so all members get the same records.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,14 +12,14 @@ use coffer_backup::ledger::{self, Ledger, stable_hash};
 use coffer_backup::{BackupError, Replayed, Scratch, replay};
 use coffer_keyring::DatabaseId;
 use coffer_keys::rotation::read_backups;
-use coffer_proto::internal::v1::{BackupRecord, TenantPolicyRecord, TenantRecord};
+use coffer_proto::internal::v1::{BackupRecord, PredecessorConversions, TenantPolicyRecord, TenantRecord};
 use coffer_storage::{Restoration, SystemKind, TenantRecords};
 use coffer_tenancy::{PastTenant, inherit_cleanup};
 use prost::Message;
 
 use super::RestoreError;
 use super::source::warn;
-use super::tenants::tombstone;
+use super::tenants::{Conversion, newest_wrap, tombstone};
 
 /// The records of the backed-up replica set in one of its states.
 #[derive(Clone)]
@@ -29,8 +30,8 @@ pub(super) struct Records {
     policy: Option<Vec<u8>>,
     /// The stores and chains of backups.
     backups: BackupRecord,
-    /// Whether the replica set had moved its backups to another store, which has its later history.
-    continues_elsewhere: bool,
+    /// By id, the records with the keys of those tenants that have converted a database, as the last chain has them.
+    wraps: BTreeMap<u64, TenantRecord>,
 }
 
 impl Records {
@@ -46,7 +47,7 @@ impl Records {
             ledger: ledger::read_restored(restoration, replica_set, state.time_ms)?,
             policy: system.record(SystemKind::TenantPolicy, "")?.map(|record| record.value.to_vec()),
             backups: read_backups(restoration.engine())?.0,
-            continues_elsewhere: false,
+            wraps: BTreeMap::new(),
         })
     }
 
@@ -65,22 +66,20 @@ impl Records {
             let mut latest = self.clone();
             if plan.to_index > restored_index {
                 let scratch = Scratch::new(parent)?;
-                let state = replay(
-                    &plan,
-                    &plan.chain.open(cmks)?,
-                    &scratch.restoration,
-                    |_, _, _| false,
-                    |_| Ok(()),
-                )?;
+                let chain = plan.chain.open(cmks)?;
+                let state = replay(&plan, &chain, &scratch.restoration, |_, _, _| false, |_| Ok(()))?;
                 latest = Self::of(&scratch.restoration, self.ledger.replica_set(), &state)?;
+                for (tenant, _) in
+                    latest.tenants.all().filter(|(tenant, _)| !tenant.converted_databases.is_empty())
+                {
+                    latest.wraps.extend(newest_wrap(&chain, tenant.id)?.map(|wrap| (tenant.id, wrap)));
+                }
             }
-            let current_store = latest.backups.stores.last().map(|store| store.id);
-            let last_chain = latest.backups.chains.iter().find(|chain| chain.id == plan.chain.head.id);
-            latest.continues_elsewhere = last_chain.is_some_and(|chain| Some(chain.store) != current_store);
-            if latest.continues_elsewhere {
-                warn(
-                    "the replica set has moved its backups to another store, so its later erasures, members and stores are unknown",
-                );
+            if let Some(store) = &latest.backups.next_store {
+                warn(format!(
+                    "the replica set has moved its backups to {}, so its later erasures are unknown: order them again",
+                    store.url
+                ));
             }
             Ok::<_, BackupError>(latest)
         };
@@ -90,6 +89,16 @@ impl Records {
             ));
         };
         read().inspect_err(warn_of).ok()
+    }
+
+    /// The databases that tenants have converted up to this state, apart from those of tenants whose erasure has begun.
+    pub(super) fn conversions(&self) -> BTreeMap<DatabaseId, Conversion<'_>> {
+        let mut conversions = BTreeMap::new();
+        for (tenant, _) in self.tenants.all().filter(|(tenant, _)| !has_erasure_begun(tenant)) {
+            let conversion = Conversion { tenant_id: tenant.id, wrap: self.wraps.get(&tenant.id) };
+            conversions.extend(tenant.converted_databases.iter().map(|id| (DatabaseId(*id), conversion)));
+        }
+        conversions
     }
 
     /// The record that `tenant` has in this state. A removed tenant's record may have been moved to another name.
@@ -112,15 +121,15 @@ pub(super) fn carry_over(
     let mut fingerprint = 0u64;
     let mut note = |bytes: Vec<u8>| fingerprint = fingerprint.wrapping_add(stable_hash(bytes));
 
-    let mut newest_ledger = latest.unwrap_or(restored).ledger.clone();
-    if latest.is_none_or(|latest| latest.continues_elsewhere) {
-        newest_ledger.add_unknown();
-    }
+    let newest = latest.unwrap_or(restored);
+    let mut newest_ledger = newest.ledger.clone();
+    newest_ledger.add_later_places(&newest.backups);
     for place in newest_ledger.inherited(&restored.ledger, state.index, state.time_ms) {
         ledger::put_restored(restoration, &place);
         note(place.encode_to_vec());
     }
     if let Some(latest) = latest {
+        leave_out_erased_conversions(restoration, state, latest);
         add_later_tenants(restoration, state, latest)?;
         if let Some(policy) = policy_with_later_receipt_key(restored, latest) {
             restoration.put_policy_record(String::new(), policy);
@@ -133,67 +142,116 @@ pub(super) fn carry_over(
         let mut tenant = tenant.clone();
         adopt_erasure(&mut tenant, at_end.map(|past| past.record));
         inherit_cleanup(&mut tenant, at_restored_moment, at_end, state.time_ms);
-        // The restored replica set uses the later log indexes again, also as the ids of other databases.
+        adopt_conversions(
+            &mut tenant,
+            at_end.map(|past| past.record),
+            restored.ledger.replica_set(),
+            state.index,
+        );
+        // The restored replica set uses the later log indexes again.
         tenant.created_index = tenant.created_index.min(state.index);
-        tenant.converted_databases.retain(|id| *id <= state.index);
-        let TenantRecord { id, erasure, cleanup, is_suspended, .. } = tenant.clone();
-        note(TenantRecord { id, erasure, cleanup, is_suspended, ..TenantRecord::default() }.encode_to_vec());
+        // The fingerprint is stored without encryption, so it must not depend on the tenant's key.
+        let TenantRecord { id, erasure, cleanup, is_suspended, predecessor_conversions, .. } = tenant.clone();
+        let changed = TenantRecord {
+            id,
+            erasure,
+            cleanup,
+            is_suspended,
+            predecessor_conversions,
+            ..TenantRecord::default()
+        };
+        note(changed.encode_to_vec());
         restoration.put_tenant(tenant)?;
     }
     Ok(fingerprint)
 }
 
-/// Adds the tenants that were created after the restored moment, and whose erasure was ordered. The restored replica set has none of their
-/// data, but must complete their erasure in the predecessor's backups.
+/// Leaves out the databases that were no tenant's at the restored moment, and were erased with a tenant afterwards.
+fn leave_out_erased_conversions(restoration: &Restoration, state: &mut Replayed, latest: &Records) {
+    let databases = restoration.engine().databases();
+    for (tenant, _) in latest.tenants.all().filter(|(tenant, _)| has_erasure_begun(tenant)) {
+        let converted = tenant.converted_databases.iter().map(|id| DatabaseId(*id));
+        state.lacking.extend(
+            converted.filter(|id| databases.name(*id).is_some() && databases.tenant_of(*id).is_none()),
+        );
+    }
+}
+
+/// Adds the tenants that were created after the restored moment, as removed tenants. The restored replica set has none of their data, but
+/// must be able to erase them in the predecessor's backups. Their names are free, unless their erasure was ordered.
 fn add_later_tenants(
     restoration: &mut Restoration,
-    state: &mut Replayed,
+    state: &Replayed,
     latest: &Records,
 ) -> Result<(), RestoreError> {
-    for (tenant, _) in latest.tenants.all() {
-        let Some(erasure) = tenant.erasure else { continue };
+    let mut unerased = Vec::new();
+    for (tenant, _) in
+        latest.tenants.all().filter(|(tenant, _)| tenant.key_version > 0 || tenant.erasure.is_some())
+    {
         let restored = restoration.tenants()?;
-        let databases = restoration.engine().databases();
-        let converted = tenant.converted_databases.iter().map(|id| DatabaseId(*id));
-        let still_plain = Vec::from_iter(converted.filter(|id| {
-            databases.name(*id).is_some() && databases.tenant_of(*id).is_none() && !state.lacking.contains(id)
-        }));
-        if erasure.begun_ms != 0 {
-            state.lacking.extend(&still_plain);
-        }
-        if restored
-            .ever_named(TenantRecords::original_name(&tenant.name))
-            .any(|(known, _)| known.id == tenant.id)
-        {
-            continue;
-        } else if erasure.begun_ms == 0 && !still_plain.is_empty() {
-            warn(format!(
-                "the tenant {} was waiting for its erasure, but its databases are restored from before they were its own: create the \
-                 tenant again, and order the erasure",
-                tenant.name
-            ));
+        let name = TenantRecords::original_name(&tenant.name);
+        if restored.ever_named(name).any(|(known, _)| known.id == tenant.id) {
             continue;
         }
+        let now_ms = state.time_ms.max(1);
         let removed = TenantRecord {
             is_removed: true,
-            removed_ms: if tenant.removed_ms == 0 { state.time_ms.max(1) } else { tenant.removed_ms },
+            removed_ms: if tenant.removed_ms == 0 { now_ms } else { tenant.removed_ms },
             removed_index: state.index,
             wrapped_key: Default::default(),
             older_keys: Default::default(),
+            link_digest: Default::default(),
             is_converting: false,
             is_returning: false,
             ..tenant.clone()
         };
-        tombstone(&restored, &removed)
-            .into_iter()
-            .try_for_each(|tombstone| restoration.put_tenant(tombstone))?;
+        let Some(mut record) = tombstone(&restored, &removed) else { continue };
+        if tenant.erasure.is_none() {
+            record.databases.clear();
+            record.released_databases = [&tenant.databases[..], &tenant.released_databases].concat();
+            record.released_ms = now_ms;
+            unerased.push(record.name.clone());
+        }
+        restoration.put_tenant(record)?;
+    }
+    if let Some(example) = unerased.first() {
+        warn(format!(
+            "{} tenants, such as {example}, are newer than the restored moment, and count as removed: the old backups have their data \
+             until you run `coffer tenant erase`",
+            unerased.len()
+        ));
     }
     Ok(())
 }
 
+fn has_erasure_begun(tenant: &TenantRecord) -> bool {
+    tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0)
+}
+
+/// Gives `tenant` the converted databases that its `latest` record lists, so that cleanups find them in the backups of `predecessor`.
+///
+/// The id of a database is a log index, and the restored replica set uses the indexes after `restored_index` again.
+fn adopt_conversions(
+    tenant: &mut TenantRecord,
+    latest: Option<&TenantRecord>,
+    predecessor: &str,
+    restored_index: u64,
+) {
+    let later_ids = latest.iter().flat_map(|latest| &latest.converted_databases);
+    let ids = BTreeSet::from_iter(tenant.converted_databases.iter().chain(later_ids).copied());
+    let (shared, databases): (Vec<_>, Vec<_>) = ids.into_iter().partition(|id| *id <= restored_index);
+    tenant.converted_databases = shared;
+    if !databases.is_empty() {
+        let converted_ms =
+            latest.filter(|latest| !latest.is_converting).map_or(0, |latest| latest.converted_ms);
+        let replica_set = predecessor.to_owned();
+        tenant.predecessor_conversions.push(PredecessorConversions { replica_set, databases, converted_ms });
+    }
+}
+
 /// Gives `tenant` the erasure that its `latest` record has, unless the restored erasure has already begun.
 fn adopt_erasure(tenant: &mut TenantRecord, latest: Option<&TenantRecord>) {
-    if tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0) {
+    if has_erasure_begun(tenant) {
         return;
     }
     let name = &tenant.name;

@@ -20,6 +20,7 @@ const NO_MEMBER: MemberId = MemberId(0);
 
 pub(super) struct Source {
     pub(super) store: store::Store,
+    pub(super) location: BackupStore,
     pub(super) cluster: ClusterId,
     pub(super) catalog: Catalog,
 }
@@ -30,7 +31,8 @@ impl Source {
         args: &SourceArgs,
         encryption: &EncryptionSection,
     ) -> Result<Self, RestoreError> {
-        let store = open_store(url, args, encryption)?;
+        let location = locate(url, args, encryption)?;
+        let store = store::open(&location, encryption.aws(NO_MEMBER), &Handle::current())?;
         // If the store fails, the next call says so.
         store.permission_warning().into_iter().flatten().for_each(warn);
         let clusters = Catalog::clusters(&store)?;
@@ -42,7 +44,7 @@ impl Source {
         {
             let catalog = Catalog::read(&store, &cluster)?;
             if !catalog.chains.is_empty() || !catalog.problems.is_empty() || !catalog.archived.is_empty() {
-                found.push(Self { store: store.clone(), cluster, catalog });
+                found.push(Self { store: store.clone(), location: location.clone(), cluster, catalog });
             }
         }
         if found.len() > 1 {
@@ -69,11 +71,8 @@ impl Source {
     }
 }
 
-fn open_store(
-    url: &str,
-    args: &SourceArgs,
-    encryption: &EncryptionSection,
-) -> Result<store::Store, RestoreError> {
+/// The store that the arguments name, in the form that `coffer backup set` gives it.
+fn locate(url: &str, args: &SourceArgs, encryption: &EncryptionSection) -> Result<BackupStore, RestoreError> {
     let is_bucket = url.trim().get(..5).is_some_and(|scheme| scheme.eq_ignore_ascii_case("s3://"));
     let home = || encryption.aws_home().map(String::from).filter(|_| is_bucket);
     let location = BackupStore {
@@ -91,7 +90,7 @@ fn open_store(
         role_arn: args.role.clone().unwrap_or_default(),
         lock: 0,
     };
-    Ok(store::open(&location, encryption.aws(NO_MEMBER), &Handle::current())?)
+    Ok(BackupStore { url: store::Location::parse(&location.url)?.to_string(), ..location })
 }
 
 /// Prints a warning on standard error. A failure to print is ignored.

@@ -4,7 +4,7 @@
 //! Invariant: the result depends only on the chain and on which tenants' keys work, so all members get the same records.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use coffer_archive::{ArchiveError, Chain, SecretOpener};
@@ -35,6 +35,14 @@ pub(super) struct Changes {
     pub(super) erased: BTreeSet<DatabaseId>,
     /// Converted databases whose tenant has no place among the restored ones.
     homeless: BTreeSet<DatabaseId>,
+}
+
+/// The tenant that has converted a database by the end of the backups.
+#[derive(Clone, Copy)]
+pub(super) struct Conversion<'a> {
+    pub(super) tenant_id: u64,
+    /// The tenant's record with its key, if the last chain has one.
+    pub(super) wrap: Option<&'a TenantRecord>,
 }
 
 impl Erasures {
@@ -87,7 +95,8 @@ pub(super) fn secret_opener(chain: &Chain, config: &EncryptionSection, member: M
     })
 }
 
-fn newest_wrap(chain: &Chain, tenant: u64) -> Result<Option<TenantRecord>, ArchiveError> {
+/// The record with the newest key of the tenant with the id `tenant`, if `chain` has one.
+pub(super) fn newest_wrap(chain: &Chain, tenant: u64) -> Result<Option<TenantRecord>, ArchiveError> {
     let listing = chain.place().tenant_wraps()?;
     Ok(listing
         .get(&tenant)
@@ -98,9 +107,12 @@ fn newest_wrap(chain: &Chain, tenant: u64) -> Result<Option<TenantRecord>, Archi
 }
 
 /// Changes the restored records of tenants, and adds the databases that must not come back to those that `state` lacks.
+///
+/// `conversions` has those of the latest state, which `chain` knows of only once their cleanup has reached it.
 pub(super) fn bring_up_to_date(
     chain: &Chain,
     erasures: &Erasures,
+    mut conversions: BTreeMap<DatabaseId, Conversion<'_>>,
     restoration: &mut Restoration,
     state: &mut Replayed,
 ) -> Result<Changes, RestoreError> {
@@ -125,7 +137,11 @@ pub(super) fn bring_up_to_date(
     }
     state.lacking.extend(&changes.erased);
 
-    for id in chain.converted_databases()?.into_iter().map(DatabaseId) {
+    for id in chain.converted_databases()? {
+        let tenant_id = chain.converter_of(id)?.unwrap_or_default();
+        conversions.entry(DatabaseId(id)).or_insert(Conversion { tenant_id, wrap: None });
+    }
+    for (id, Conversion { tenant_id, wrap }) in conversions {
         let databases = restoration.engine().databases();
         let Some(name) =
             databases.name(id).filter(|_| !state.lacking.contains(&id) && databases.tenant_of(id).is_none())
@@ -133,10 +149,8 @@ pub(super) fn bring_up_to_date(
             continue;
         };
         let tenants = restoration.tenants()?;
-        let owner = chain.converter_of(id.0)?.unwrap_or_default();
-        let owner = tenants
-            .with_id(owner)
-            .map_or_else(|| newest_wrap(chain, owner), |(known, _)| Ok(Some(known.clone())))?;
+        let known = tenants.with_id(tenant_id).map(|(known, _)| known).or(wrap);
+        let owner = known.map_or_else(|| newest_wrap(chain, tenant_id), |known| Ok(Some(known.clone())))?;
         match owner.and_then(|owner| with_database(&tenants, owner, name)) {
             Some(owner) => restoration.put_tenant(owner)?,
             None => drop(changes.homeless.insert(id)),

@@ -33,7 +33,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
                 .to_owned(),
         ));
     }
-    let Source { cluster: source, catalog, .. } = Source::read(&args.from, &args.source, &config.encryption)?;
+    let Source { cluster: source, catalog, location, .. } =
+        Source::read(&args.from, &args.source, &config.encryption)?;
     if source == cluster {
         return Err(RestoreError::Usage(format!(
             "the configuration has the id of the backed-up replica set, {source}, whose members could still be running: \
@@ -61,10 +62,12 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
             "the customData of {users_without_data} users is not restored: it was erased with their tenant, or is damaged in the store"
         ));
     }
-    let mut tenants = tenants::bring_up_to_date(&chain, &erasures, &mut restoration, &mut state)?;
     let records = Records::of(&restoration, source.as_str(), &state)?;
     let latest =
         records.latest(&catalog, &cmks, state.index, &restoration.engine().databases().temporary_dir());
+    let conversions = latest.as_ref().map(Records::conversions).unwrap_or_default();
+    let mut tenants =
+        tenants::bring_up_to_date(&chain, &erasures, conversions, &mut restoration, &mut state)?;
     let lacking_before = state.lacking.clone();
     let later_records = later::carry_over(&mut restoration, &mut state, &records, latest.as_ref())?;
     tenants.erased.extend(state.lacking.difference(&lacking_before));
@@ -100,7 +103,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
         Membership::new(vec![voters], nodes).map_err(|error| BootError::Internal(error.to_string()))?;
     restoration.finish(membership, &state.lacking, &restored)?;
     IdentityFile::new(data_dir.path()).write(&cluster, member)?;
-    origin.end_restore(&stamp, state.index + 1)?;
+    origin.end_restore(&stamp, state.index + 1, location)?;
 
     let mut out = io::stdout().lock();
     writeln!(

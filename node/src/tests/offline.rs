@@ -29,10 +29,10 @@ impl ReplicaSet {
         }
     }
 
-    /// Kills all members, makes `survivor` the only member, and starts that member.
-    pub async fn recover_from(&mut self, survivor: u64) {
+    /// Kills all members, makes `survivor` the only member with these further `options`, and starts that member.
+    pub async fn recover_from(&mut self, survivor: u64, options: &[&str]) {
         self.members.clear();
-        self.run_cofferd(survivor, &["recover", "--make-new-set"]);
+        self.run_cofferd(survivor, &[&["recover", "--make-new-set"], options].concat());
         self.start_member(survivor).await;
     }
 

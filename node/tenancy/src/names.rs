@@ -9,6 +9,7 @@ use std::sync::Arc;
 use coffer_access::manage::forget_tenant;
 use coffer_backup::Backups;
 use coffer_backup::former_keys::oldest_chain_ms;
+use coffer_backup::ledger::{self, is_in_use};
 use coffer_keys::tenants::{NewTenant, store};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{CreateTenantRequest, Tenant};
@@ -130,6 +131,7 @@ pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Inf
                 );
             } else if serving.trusted_now_ms().is_some_and(|now_ms| is_expired(tenant, now_ms))
                 && !may_be_in_backups(serving, tenant)
+                && !may_be_in_former_place(backups, serving, tenant)
             {
                 note_failure(tenant, store::delete(serving, &tenant.name, *revision).await);
             }
@@ -159,6 +161,14 @@ fn may_be_in_backups(serving: &Serving, tenant: &TenantRecord) -> bool {
     !never_had_data(tenant)
         && !oldest_chain_ms(serving)
             .is_ok_and(|oldest| oldest.is_none_or(|oldest| oldest > tenant.removed_ms))
+}
+
+/// Whether a former member or store may have data of a removed tenant that was not erased. An erasure there needs the tenant's record.
+fn may_be_in_former_place(backups: &Backups, serving: &Serving, tenant: &TenantRecord) -> bool {
+    tenant.key_version > 0
+        && !ledger::read(backups, serving).is_ok_and(|ledger| {
+            ledger.holders_of(tenant).all(|place| is_in_use(place) || place.attestation.is_some())
+        })
 }
 
 #[cfg(test)]

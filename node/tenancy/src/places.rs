@@ -84,7 +84,20 @@ fn places_of(tenant: &TenantRecord, ledger: &Ledger) -> Vec<KeyPlace> {
             .extend(obstacles().filter(|one| one.place_id == record.id).map(|one| one.problem.as_str()));
         place
     };
-    ledger.holders_of(tenant).map(with_progress).collect()
+    let mut places = Vec::from_iter(ledger.holders_of(tenant).map(with_progress));
+    // A predecessor's store also waits for the members that the predecessor had removed before the tenant existed.
+    let stores = pending.iter().filter(|place| ledger.is_of_predecessor(place) && place.store.is_some());
+    for obstacle in stores.flat_map(|store| ledger.obstacles_to_retirement(&store.replica_set)) {
+        match places.iter_mut().find(|place| place.id == obstacle.id) {
+            Some(listed) => listed.is_pending = true,
+            None => {
+                let mut place = public_place(obstacle);
+                place.is_pending = true;
+                places.push(place);
+            }
+        }
+    }
+    places
 }
 
 /// The former places where Coffer has not verified the last cleanup of `tenant`: they are pending, or only attested.

@@ -6,7 +6,7 @@ use coffer_backup::ledger::{self, Ledger, is_in_use};
 use coffer_keyring::TenantId;
 use coffer_keys::tenants::{policy, store};
 use coffer_proto::internal::v1::{CleanupRecord, PlaceRecord, SettledPlace, TenantRecord};
-use coffer_proto::v1::{ErasureReceipt, KeyPlaceKind, TenantErasure};
+use coffer_proto::v1::{Attestation, ErasureReceipt, KeyPlaceKind, TenantErasure};
 use coffer_proto::{MANAGED_KEY, message};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::TenantRecords;
@@ -28,9 +28,6 @@ const NOT_COVERED: [&str; 5] = [
 /// The receipt's caveat for a tenant whose data may be older than the ledger.
 const BEFORE_THE_LEDGER: &str = "Members, stores of backups and earlier replica sets that a release before 0.4.0 has given up without a \
      trace, such as a forgotten store. Whether there were any can't be known.";
-
-/// The receipt's caveat for a tenant that already existed in a predecessor of this replica set.
-const AFTER_THE_BACKUPS: &str = "Members and stores that a replica set got after the end of the backups from which this one was restored.";
 
 /// The receipt's caveat about attested places. `coffer tenant verify-receipt` of release 0.3.0 doesn't print
 /// the field `attested`, so without this line a reader would take those places for verified.
@@ -64,7 +61,11 @@ pub async fn receipt(
     policy::ensure_receipt_key(serving).await?;
     let key = SigningKey::new(&policy::read(serving)?.0.receipt_seed).ok_or(ServiceError::Internal)?;
     let ledger = ledger::read(backups, serving)?;
-    let statement = format!("{:#}", statement(&tenant, erasure, &ledger, serving.now_ms()));
+    let records = store::read(serving)?;
+    let namesakes = records.ever_named(TenantRecords::original_name(&tenant.name)).map(|(other, _)| other);
+    let unerased = namesakes.filter(|other| other.id != tenant.id && other.key_version > 0);
+    let unerased = Vec::from_iter(unerased.map(|other| other.id));
+    let statement = format!("{:#}", statement(&tenant, erasure, &unerased, &ledger, serving.now_ms()));
     Ok(message!(ErasureReceipt {
         signature: key.sign(statement.as_bytes()).into(),
         public_key: key.public_key(),
@@ -72,7 +73,14 @@ pub async fn receipt(
     }))
 }
 
-fn statement(tenant: &TenantRecord, erasure: TenantErasure, ledger: &Ledger, now_ms: i64) -> Value {
+/// The statement about `tenant`. `unerased_namesakes` has the ids of other tenants with the same name, which may be the same customer.
+fn statement(
+    tenant: &TenantRecord,
+    erasure: TenantErasure,
+    unerased_namesakes: &[u64],
+    ledger: &Ledger,
+    now_ms: i64,
+) -> Value {
     let mut parts = Parts::default();
     let is_erased = store::is_erased(tenant);
     let why_not_dropped = match erasure.begun_ms {
@@ -92,9 +100,13 @@ fn statement(tenant: &TenantRecord, erasure: TenantErasure, ledger: &Ledger, now
     not_covered.extend(
         (tenant.created_index == 0 || !tenant.converted_databases.is_empty()).then_some(BEFORE_THE_LEDGER),
     );
-    not_covered.extend(
-        ledger.holders_of(tenant).any(|place| ledger.is_of_predecessor(place)).then_some(AFTER_THE_BACKUPS),
-    );
+    let namesakes = Vec::from_iter(unerased_namesakes.iter().map(|id| {
+        format!(
+            "Another tenant that has had this name, with the id {}. That tenant needs an erasure of its own.",
+            TenantId(*id)
+        )
+    }));
+    not_covered.extend(namesakes.iter().map(String::as_str));
     not_covered.extend((!parts.attested.is_empty()).then_some(ATTESTED));
     let keys = tenant.former_keys.iter().map(|former| &former.key).chain([&tenant.key]);
     let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
@@ -136,11 +148,12 @@ impl Parts {
                 place.map_or_else(|| "Its keys in a former place".to_owned(), |place| what(place, ledger));
             let mut part = json!({ "what": what, "place": place_id, "at": time_text(*at_ms) });
             if *is_attested {
-                let attestation = place.and_then(|place| place.attestation.clone()).unwrap_or_default();
+                let attestation = place.and_then(|place| attestation_at(place, *at_ms)).unwrap_or_default();
                 part["by"] = attestation.by.into();
                 part["statement"] = attestation.statement.into();
                 self.attested.push(part);
-            } else {
+            } else if place.is_none_or(|place| place.kind() != KeyPlaceKind::Unknown) {
+                // Unknown places are settled without an attestation only if they never had the keys, so nothing was destroyed there.
                 self.destroyed.push(part);
             }
         }
@@ -149,6 +162,12 @@ impl Parts {
             self.pending.push(json!({ "what": what(place, ledger), "place": place.id, "why": why }));
         }
     }
+}
+
+/// The attestation of `place` that was given at `at_ms`, or the one that has replaced it.
+fn attestation_at(place: &PlaceRecord, at_ms: i64) -> Option<Attestation> {
+    let attestations = [&place.lapsed_attestation, &place.attestation];
+    attestations.into_iter().flatten().find(|attestation| attestation.at_ms >= at_ms).cloned()
 }
 
 /// Names a place for the tenant, who must not learn the operator's addresses or buckets.
@@ -167,7 +186,7 @@ fn what(place: &PlaceRecord, ledger: &Ledger) -> String {
         }
         (KeyPlaceKind::Store, Some(predecessor)) => format!("Its keys in the backups of {predecessor}"),
         _ => format!(
-            "Its keys on the unknown members and in the unknown stores of the replica set {}",
+            "Its keys on any other members and in any other stores of the replica set {}",
             place.replica_set
         ),
     }
@@ -188,7 +207,9 @@ fn why_pending(place: &PlaceRecord, cleanup: &CleanupRecord) -> String {
         }
         (KeyPlaceKind::Member, _) if cleanup.log_index == 0 => NOT_YET,
         (KeyPlaceKind::Member, _) => "The member is down, or has not finished.",
-        _ => "No record of these places could be read. Their operator must wipe them, and attest that.",
+        _ => {
+            "Coffer can't know whether the replica set had others before it was lost. Its operator must attest that none are left."
+        }
     };
     why.to_owned()
 }
@@ -201,7 +222,7 @@ mod tests {
     use crate::cleanup::tests::{erased, report_members, report_store, with_removed_member};
 
     fn checked_statement(tenant: &TenantRecord, ledger: &Ledger) -> Value {
-        let statement = statement(tenant, tenant.erasure.unwrap(), ledger, 2);
+        let statement = statement(tenant, tenant.erasure.unwrap(), &[], ledger, 2);
         assert_eq!(statement["complete"], statement["pending"] == json!([]));
         statement
     }

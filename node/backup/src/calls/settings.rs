@@ -77,6 +77,9 @@ pub async fn set(
         );
     }
     if open_chains(&before).next().is_some() && (changed.paused || store.is_some()) {
+        if let Some(store) = &store {
+            edit(&serving, |record| announce_move(record, store)).await?;
+        }
         let shipped = backups.leading.ship_now(&deadline.within(LAST_SHIPMENT)).await;
         warnings.extend(
             shipped.err().map(|error| format!("the previous store may lack the last writes: {error}")),
@@ -101,6 +104,7 @@ pub async fn set(
             record.chains.iter_mut().for_each(schedule::end_increments);
         }
         record.policy = Some(changed.into());
+        record.next_store = None;
         forgotten.iter().try_for_each(|url| forget(record, &url.to_string()))?;
         store.iter().try_for_each(|store| enter(record, store))?;
         schedule::advance(record, Moment { now_ms: serving.now_ms(), cmk: &cmk });
@@ -220,6 +224,18 @@ async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: 
     } else {
         Err(refuse(format!("can't use the store: {}", problems.join("; "))))
     }
+}
+
+/// Notes that the backups will move to `location`, unless that is the current store. The current store gets no log after the move, so
+/// only this note can tell a restore from that store about the later backups.
+fn announce_move(record: &mut BackupRecord, location: &BackupStore) -> Result<()> {
+    let current_id = |record: &BackupRecord| record.stores.last().map(|store| store.id);
+    let mut moved = record.clone();
+    // A move that is refused for the limit on stores is refused later, when a forgotten store may have made room.
+    if enter(&mut moved, location).is_err() || current_id(&moved) != current_id(record) {
+        record.next_store = Some(location.clone());
+    }
+    Ok(())
 }
 
 /// Makes `location` the current store. A store with a known URL and endpoint keeps its id and its chains,

@@ -13,16 +13,17 @@ use coffer_proto::v1::ObjectLock;
 use super::Obstacle;
 use crate::error::{Result, refuse};
 use crate::leader::tenant_wraps::{Listing, is_outdated};
+use crate::shipped_log::last_term_from;
 
 /// A chain whose key is unwrapped, with the list of its tenants' wraps.
 pub(super) struct OpenedChain {
     /// The chain's entry in the record of backups, or for an unrecorded chain what its head and its store say.
     record: ChainRecord,
-    /// False for a chain in a forgotten store, and for a predecessor's chain.
+    /// False for a chain in a forgotten store, and for a chain whose history this replica set has left.
     is_recorded: bool,
-    /// For a predecessor's chain, the first log index that the two replica sets don't share; otherwise `u64::MAX`. The ids of databases are
-    /// log indexes, so from here on an id means another database in this chain than in the running replica set.
-    fork_index: u64,
+    /// The first log index at which this chain's history differs from the running replica set's, after a restore or a recovery; otherwise
+    /// `u64::MAX`. The ids of databases are log indexes, so from here on an id means another database in each of the two histories.
+    pub(super) fork_index: u64,
     listed: ListedChain,
     chain: Chain,
     wraps: Listing,
@@ -41,6 +42,8 @@ pub(super) struct ChainOpener {
     /// The first log index that a predecessor doesn't share with this replica set; `u64::MAX` for this
     /// replica set's own chains.
     pub(super) fork_index: u64,
+    /// The log index and the term of each recovery from a survivor, in the replica set that has written the chains.
+    pub(super) recoveries: Vec<(u64, u64)>,
     pub(super) now_ms: i64,
 }
 
@@ -56,11 +59,19 @@ impl ChainOpener {
             lock: self.lock.into(),
             ..ChainRecord::default()
         });
+        let chain = listed.open(&self.cmks)?;
+        let mut fork_index = self.fork_index;
+        for (log_index, term) in &self.recoveries {
+            // A recovery without the backups leaves chains behind that the lost members have continued.
+            if last_term_from(&listed, *log_index, || Ok(chain.clone()))?.is_some_and(|last| last < *term) {
+                fork_index = fork_index.min(*log_index);
+            }
+        }
         Ok(OpenedChain {
             record,
-            is_recorded: recorded.is_some(),
-            fork_index: self.fork_index,
-            chain: listed.open(&self.cmks)?,
+            is_recorded: recorded.is_some() && fork_index == u64::MAX,
+            fork_index,
+            chain,
             wraps: listed.place.tenant_wraps()?,
             listed,
             opened_ms: self.now_ms,
@@ -75,10 +86,19 @@ impl OpenedChain {
         Ok(self.dropped.get_or_init(|| self.chain.dropped()).as_deref().map_err(Clone::clone)?)
     }
 
-    /// The ids of the databases that `tenant` has converted, as far as those ids mean the same databases in this chain.
-    pub(super) fn converted_by<'a>(&self, tenant: &'a TenantRecord) -> impl Iterator<Item = u64> + use<'a> {
-        let fork_index = self.fork_index;
-        tenant.converted_databases.iter().copied().filter(move |id| *id < fork_index)
+    /// The databases that `tenant` has converted, by their ids in this chain. Each comes with the time from which a new chain has that
+    /// database only under the tenant's key.
+    pub(super) fn converted_by(&self, tenant: &TenantRecord) -> BTreeMap<u64, i64> {
+        let shared = tenant.converted_databases.iter().filter(|id| self.shares(**id));
+        let mut converted = BTreeMap::from_iter(shared.map(|id| (*id, tenant.converted_ms)));
+        for conversions in &tenant.predecessor_conversions {
+            if conversions.replica_set == self.listed.place.cluster.as_str() {
+                let until_ms =
+                    if conversions.converted_ms == 0 { i64::MAX } else { conversions.converted_ms };
+                converted.extend(conversions.databases.iter().map(|id| (*id, until_ms)));
+            }
+        }
+        converted
     }
 
     /// The databases that an unrecorded chain's own notes give to `tenant`. The tenant's record may not know those databases.
@@ -135,13 +155,13 @@ impl OpenedChain {
         let secret =
             SecretArena::default().adopt(bytes).map_err(|error| ArchiveError::System(error.to_string()))?;
         let mut has_databases = false;
-        for id in self.converted_by(tenant) {
+        for id in self.converted_by(tenant).into_keys() {
             self.chain.convert_keys(id, &secret, &sealed)?;
             has_databases |= self.chain.converter_of(id)?.is_some();
         }
         // A restore of the whole replica set has no other source for the tenant's key.
         if has_databases && self.is_encrypted() && !self.wraps.contains_key(&tenant.id) {
-            self.chain.put_tenant_wrap(tenant, *revision)?;
+            self.chain.put_tenant_wrap(&self.with_own_ids(tenant), *revision)?;
         }
         Ok(None)
     }
@@ -156,7 +176,7 @@ impl OpenedChain {
             // Restores take the wrap with the highest revision, and a predecessor's revisions can be higher than this replica set's.
             let after_others = self.wraps_of(tenant).iter().map(|name| name.revision() + 1);
             let revision = after_others.filter(|_| !self.is_recorded).fold(*revision, u64::max);
-            self.chain.put_tenant_wrap(tenant, revision)?;
+            self.chain.put_tenant_wrap(&self.with_own_ids(tenant), revision)?;
         }
         // A recorded chain can already have a later wrap than the one in `tenant`, from a rewrap during this sweep.
         let is_former = |name: &&WrapName| match self.is_recorded {
@@ -168,10 +188,10 @@ impl OpenedChain {
             Vec::from_iter(self.wraps_of(tenant).iter().filter(is_former).filter(|_| has_present_wrap));
         let mut sealed = Vec::new();
         let mut has_unsealed = false;
-        for id in self.converted_by(tenant) {
+        for (id, converted_ms) in self.converted_by(tenant) {
             if self.chain.converter_of(id)?.is_some() {
                 sealed.push(id);
-            } else if !self.is_recorded && self.record.id.cast_signed() <= tenant.converted_ms {
+            } else if !self.is_recorded && self.record.id.cast_signed() <= converted_ms {
                 has_unsealed |= self.chain.has_keys(id)?;
             }
         }
@@ -202,7 +222,8 @@ impl OpenedChain {
         if !self.is_recorded
             || tenant.cleanup.as_ref().is_some_and(|cleanup| self.record.id <= cleanup.last_job)
         {
-            self.chain.note_erasure(note)?;
+            let record = note.record.as_ref().map(|record| self.with_own_ids(record));
+            self.chain.note_erasure(&ErasedTenant { record, ..note.clone() })?;
         }
         let wraps = self.wraps_of(tenant);
         let mut readable = Vec::new();
@@ -220,8 +241,19 @@ impl OpenedChain {
         Ok(None)
     }
 
+    /// `tenant` as it may be stored in this chain. A restore from a predecessor's chain would take the ids of the running replica set's
+    /// later databases for those of the predecessor's databases, and an erasure would then destroy the wrong ones.
+    fn with_own_ids(&self, tenant: &TenantRecord) -> TenantRecord {
+        let mut tenant = TenantRecord {
+            converted_databases: self.converted_by(tenant).into_keys().collect(),
+            ..tenant.clone()
+        };
+        tenant.copy_databases.retain(|id| self.shares(*id));
+        tenant
+    }
+
     /// Whether `database` means the same database in this chain as in the running replica set.
-    pub(super) fn shares(&self, database: u64) -> bool {
+    fn shares(&self, database: u64) -> bool {
         database < self.fork_index
     }
 

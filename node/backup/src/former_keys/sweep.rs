@@ -1,6 +1,6 @@
 //! One pass of cleanups over all chains in some stores. All calls block.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_archive::store::Store;
 use coffer_archive::{Catalog, ChainPlace, time_text};
@@ -17,6 +17,9 @@ use crate::ledger::{Ledger, store_place_id};
 
 /// The chains of one place, each with its id. A chain that can't be opened has an error instead.
 type Chains = Vec<(u64, Result<OpenedChain>)>;
+
+/// The notes of one erasure, by the index at which the history of their chains forks.
+type ErasureNotes = BTreeMap<u64, ErasedTenant>;
 
 /// The opened chains of some places, which all have backups of the same replica set.
 pub(super) struct Sweep<'a> {
@@ -45,7 +48,7 @@ impl<'a> Sweep<'a> {
             let recorded = Vec::from_iter(record.chains.iter().filter(|chain| chain.store == store.id));
             let chains = backups
                 .store(record, store.id)
-                .and_then(|store| sweep.open_chains(&store, place, &recorded, u64::MAX));
+                .and_then(|store| sweep.open_chains(&store, ledger, place, &recorded));
             sweep.places.push((id, chains));
         }
         sweep
@@ -71,7 +74,9 @@ impl<'a> Sweep<'a> {
             Some(None) => {
                 return Err(refuse(format!(
                     "the replica set {set} may still run, so its backups are left alone: wipe its members, and attest that with \
-                     `coffer tenant attest`"
+                     `coffer tenant attest`. Not attested yet: {}",
+                    Vec::from_iter(ledger.obstacles_to_retirement(set).map(|place| place.id.as_str()))
+                        .join(" ")
                 )));
             }
             retirement_ms => retirement_ms.flatten(),
@@ -90,8 +95,7 @@ impl<'a> Sweep<'a> {
                 )));
             }
         }
-        let fork_index = if ledger.is_of_predecessor(place) { place.left_index } else { u64::MAX };
-        let chains = self.open_chains(&store, place, &[], fork_index)?;
+        let chains = self.open_chains(&store, ledger, place, &[])?;
         // The same URL may lead to another disk or another service by now, so an empty store proves nothing.
         if chains.is_empty() {
             return Err(refuse(format!(
@@ -105,9 +109,9 @@ impl<'a> Sweep<'a> {
     fn open_chains(
         &self,
         store: &Store,
+        ledger: &Ledger,
         place: &PlaceRecord,
         recorded: &[&ChainRecord],
-        fork_index: u64,
     ) -> Result<Chains> {
         let cluster = cluster_id(place)?;
         let mut accepted = self.record.clone();
@@ -116,7 +120,8 @@ impl<'a> Sweep<'a> {
         let opener = ChainOpener {
             cmks: self.backups.cmks(&accepted),
             lock: place.store.clone().unwrap_or_default().lock(),
-            fork_index,
+            fork_index: if ledger.is_of_predecessor(place) { place.left_index } else { u64::MAX },
+            recoveries: ledger.recoveries_of(&place.replica_set),
             now_ms: self.backups.member.now_ms(),
         };
         let mut listed = Catalog::read(store, &cluster)?.chains;
@@ -140,11 +145,11 @@ impl<'a> Sweep<'a> {
     /// Does the next step for each of the `tenants` in each chain, also if another chain fails.
     pub(super) fn run(&self, tenants: &[(TenantRecord, u64)]) -> Outcomes {
         let outcome = |stored: &(TenantRecord, u64)| {
-            let note = is_erased(&stored.0).then(|| self.erasure_note(&stored.0)).transpose();
+            let notes = is_erased(&stored.0).then(|| self.erasure_notes(&stored.0)).transpose();
             let in_place = |(id, chains): &(String, Result<Chains>)| {
-                let obstacle = match (chains, &note) {
+                let obstacle = match (chains, &notes) {
                     (Err(error), _) | (_, Err(error)) => Some(Obstacle::of(error)),
-                    (Ok(chains), Ok(note)) => self.clean(chains, stored, note.as_ref()),
+                    (Ok(chains), Ok(notes)) => self.clean(chains, stored, notes.as_ref()),
                 };
                 (id.clone(), obstacle)
             };
@@ -153,13 +158,13 @@ impl<'a> Sweep<'a> {
         tenants.iter().map(outcome).collect()
     }
 
-    /// Does one tenant's cleanup step in the `chains` of one place. `note` is present if the tenant is
+    /// Does one tenant's cleanup step in the `chains` of one place. `notes` is present if the tenant is
     /// erased. Returns the obstacle that keeps the step from completing, if any.
     fn clean(
         &self,
         chains: &Chains,
         stored: &(TenantRecord, u64),
-        note: Option<&ErasedTenant>,
+        notes: Option<&ErasureNotes>,
     ) -> Option<Obstacle> {
         let tenant = &stored.0;
         let last_job = tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.last_job);
@@ -169,8 +174,8 @@ impl<'a> Sweep<'a> {
             Vec::from_iter(running.map(|job| Obstacle::of(format!("backup {} is running", job.id))));
         for (id, opened) in chains {
             let done = opened.as_ref().map_err(ToString::to_string).and_then(|opened| {
-                let done = match (note, &tenant.conversion_secret) {
-                    (Some(note), _) => opened.erase(tenant, note),
+                let done = match (notes, &tenant.conversion_secret) {
+                    (Some(notes), _) => opened.erase(tenant, &notes[&opened.fork_index]),
                     (None, Some(conversion)) => opened.seal_converted_keys(stored, conversion),
                     (None, None) => opened.keep_present_key(stored),
                 };
@@ -181,34 +186,44 @@ impl<'a> Sweep<'a> {
         Obstacle::worst(obstacles)
     }
 
-    /// The note of the erasure of `tenant`, with all databases that the swept chains know as the tenant's.
-    fn erasure_note(&self, tenant: &TenantRecord) -> Result<ErasedTenant> {
+    fn opened_chains(&self) -> impl Iterator<Item = &OpenedChain> {
+        self.places.iter().flat_map(|(_, chains)| chains).flatten().flat_map(|(_, opened)| opened)
+    }
+
+    /// The notes of the erasure of `tenant`, one for each history that the swept chains have.
+    fn erasure_notes(&self, tenant: &TenantRecord) -> Result<ErasureNotes> {
+        let forks = BTreeSet::from_iter(self.opened_chains().map(|opened| opened.fork_index));
+        forks.into_iter().map(|fork_index| Ok((fork_index, self.erasure_note(tenant, fork_index)?))).collect()
+    }
+
+    /// The note for the chains whose history forks at `fork_index`, with all databases that the swept chains know as the tenant's there.
+    fn erasure_note(&self, tenant: &TenantRecord, fork_index: u64) -> Result<ErasedTenant> {
         let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
         let mut databases = BTreeSet::new();
         let mut with_matching_names = BTreeSet::new();
         let mut of_others = BTreeSet::from([ADMIN.0]);
-        let chains = self.places.iter().flat_map(|(_, chains)| chains).flatten();
-        let opened_chains = Vec::from_iter(chains.flat_map(|(_, opened)| opened));
-        for opened in &opened_chains {
-            databases.extend(opened.converted_by(tenant));
-            databases.extend(opened.noted_databases_of(tenant)?);
-            for dropped in opened.dropped()?.iter().filter(|dropped| dropped.tenant_id != 0) {
+        for opened in self.opened_chains() {
+            let is_same_database =
+                |id: &u64| opened.fork_index == fork_index || *id < opened.fork_index.min(fork_index);
+            let known = opened.converted_by(tenant).into_keys().chain(opened.noted_databases_of(tenant)?);
+            databases.extend(known.filter(is_same_database));
+            for dropped in opened
+                .dropped()?
+                .iter()
+                .filter(|dropped| dropped.tenant_id != 0 && is_same_database(&dropped.id))
+            {
                 if dropped.tenant_id == tenant.id { &mut databases } else { &mut of_others }
                     .insert(dropped.id);
             }
             if opened.may_have_attached_wrap(tenant) {
                 let names = opened.database_names()?.into_iter();
                 let matching = names.filter(|(_, name)| TenantRecords::matches(&patterns, name));
-                with_matching_names.extend(matching.map(|(id, _)| id));
+                with_matching_names.extend(matching.map(|(id, _)| id).filter(is_same_database));
             }
         }
         databases.extend(with_matching_names.difference(&of_others));
         // The tenant's databases are dropped by now, so a database that still exists is not the tenant's.
-        let is_live = |id: u64| {
-            opened_chains.iter().all(|opened| opened.shares(id))
-                && self.live.databases().name(DatabaseId(id)).is_some()
-        };
-        databases.retain(|id| !is_live(*id));
+        databases.retain(|id| *id >= fork_index || self.live.databases().name(DatabaseId(*id)).is_none());
         Ok(ErasedTenant {
             record: Some(tenant.clone()),
             databases: databases.into_iter().collect(),

@@ -1,7 +1,7 @@
 //! Surveys the backup stores after each backup and once an hour: deletes expired backups, and checks the
 //! remaining chains.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use super::{Task, schedule};
 use crate::backups::{Backups, lock};
 use crate::checks::found;
 use crate::error::{BackupError, Result, blocking};
+use crate::ledger;
 use crate::record::{self, drop_empty_stores, edit, open_chains, pending_deletions, policy};
 
 pub(crate) const PERIOD: Duration = Duration::from_secs(3600);
@@ -32,6 +33,8 @@ const MAX_REWRAPPED_KEYS: usize = 32;
 struct Findings {
     /// The ids of the closed chains that no longer exist in their store.
     gone: Vec<u64>,
+    /// The ids of the stores in which a chain has disappeared without this survey's doing.
+    stores_with_losses: BTreeSet<u32>,
     /// The id of the newest backup, if the store lacks that backup.
     lost: Option<u64>,
     rewrapped_keys: Vec<RewrappedKey>,
@@ -58,11 +61,16 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
 async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
     let turn = backups.leading.turn.clone().lock_owned().await;
     let record = record::latest(serving).await?;
+    let stores = record.stores.clone();
     let shared = backups.clone();
     // The blocking thread owns the lock on the stores, because the thread outlives this future if the term
     // ends.
     let (findings, _turn) = blocking(move || Ok((look(&shared, &record)?, turn))).await?;
-    let Findings { gone, lost, rewrapped_keys, problems } = findings;
+    let Findings { gone, stores_with_losses, lost, rewrapped_keys, problems } = findings;
+    // The URL of such a store may lead to another disk by now, while the chains still exist. So the ledger must keep the store.
+    for store in stores.iter().filter(|store| stores_with_losses.contains(&store.id)) {
+        ledger::note_leaving_store(backups, serving, &store.location.clone().unwrap_or_default()).await?;
+    }
     let change = |record: &mut BackupRecord| {
         record.chains.retain(|chain| chain.open.is_some() || !gone.contains(&chain.id));
         record.rewrapped_keys.clone_from(&rewrapped_keys);
@@ -129,7 +137,12 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
     let is_deleting = |id| pending_deletions(record).any(|one| one.chain == id);
     for chain in record.chains.iter().filter(|chain| chain.open.is_none() && !is_deleting(chain.id)) {
         match is_gone(backups, record, chain) {
-            Ok(true) => findings.gone.push(chain.id),
+            Ok(true) => {
+                findings.gone.push(chain.id);
+                if catalog.chains.iter().all(|listed| listed.head.id != chain.id) {
+                    findings.stores_with_losses.insert(chain.store);
+                }
+            }
             Ok(false) => {}
             Err(error) => findings.problems.push(error),
         }

@@ -21,7 +21,7 @@ use prost::Message;
 use self::view::MAX_PLACES;
 pub(crate) use self::view::store_place_id;
 pub use self::view::{Facts, Ledger, is_in_use, stable_hash};
-use crate::backups::Backups;
+use crate::backups::{Backups, RestoreOrigin};
 use crate::error::{Result, refuse};
 use crate::record::{self, RAFT_LIMIT};
 
@@ -33,10 +33,10 @@ const RECORD_PREFIX: &str = "place/";
 /// # Errors
 /// A record is unreadable.
 pub fn read(backups: &Backups, serving: &Serving) -> Result<Ledger> {
-    read_with_origin(&backups.member, serving, parse_origin(&backups.origin))
+    read_with_origin(&backups.member, serving, &backups.origin)
 }
 
-fn read_with_origin(member: &Member, serving: &Serving, origin: Option<(String, u64)>) -> Result<Ledger> {
+fn read_with_origin(member: &Member, serving: &Serving, origin: &RestoreOrigin) -> Result<Ledger> {
     // A removal that is not applied yet can still be undone, and an added member gets data before its addition is applied.
     let applied = serving.log.known_membership().unwrap_or_default();
     let mut members = BTreeSet::from_iter(applied.membership().nodes().map(|(id, _)| *id));
@@ -48,10 +48,13 @@ fn read_with_origin(member: &Member, serving: &Serving, origin: Option<(String, 
         replica_set: member.identity().cluster_id.to_string(),
         members,
         membership_index: applied.log_id().map_or(0, |log_id| log_id.index),
+        membership_term: applied.log_id().map_or(0, |log_id| *log_id.leader_id),
         traced_members,
         backups: record::read(&serving.engine)?,
         applied_index: serving.engine.databases().published_index(),
-        origin,
+        origin: parse_origin(&origin.text),
+        origin_store: origin.store.clone(),
+        recoveries: serving.log.founding().recoveries,
         now_ms: serving.now_ms(),
     };
     Ok(Ledger::new(stored_places(&serving.engine)?, &facts))
@@ -68,10 +71,13 @@ pub fn read_restored(restoration: &Restoration, replica_set: &str, time_ms: i64)
         replica_set: replica_set.to_owned(),
         members: restoration.member_ids()?.into_iter().collect(),
         membership_index: applied_index,
+        membership_term: 0,
         traced_members: removed_during_cleanups(engine)?,
         backups: record::read(engine)?,
         applied_index,
         origin: None,
+        origin_store: None,
+        recoveries: 0,
         now_ms: time_ms,
     };
     Ok(Ledger::new(stored_places(engine)?, &facts))
@@ -87,14 +93,24 @@ pub fn put_restored(restoration: &mut Restoration, place: &PlaceRecord) {
 /// # Errors
 /// This member doesn't lead, or the ledger is full.
 pub async fn update(backups: &Backups, serving: &Serving) -> Result<Ledger> {
+    store_unsaved(serving, || read(backups, serving)).await
+}
+
+/// Stores the places that a removal of a member or a recovery has left. Their departure is dated by the present membership, so this must
+/// come before the next change of the members. After a failure, the leader's next [`update`] stores those places.
+pub async fn try_noting_departures(member: &Member, serving: &Serving) {
+    drop(store_unsaved(serving, || read_with_origin(member, serving, &RestoreOrigin::default())).await);
+}
+
+async fn store_unsaved(serving: &Serving, read: impl Fn() -> Result<Ledger>) -> Result<Ledger> {
     loop {
-        let ledger = read(backups, serving)?;
+        let ledger = read()?;
         if ledger.unsaved().next().is_none() || !is_kept(serving) {
             return Ok(ledger);
         }
         // A new leader may not have applied the last changes of the ledger yet.
         linearize(&serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
-        let ledger = read(backups, serving)?;
+        let ledger = read()?;
         let unsaved = ledger.unsaved().next().cloned();
         if let Some(place) = unsaved {
             put(serving, &ledger, &place).await?;
@@ -113,11 +129,11 @@ pub async fn note_leaving_member(
     deadline: &Deadline,
 ) -> Result<(), ServiceError> {
     linearize(&serving.raft, deadline).await?;
-    let ledger = read_with_origin(member, serving, None)?;
+    let ledger = read_with_origin(member, serving, &RestoreOrigin::default())?;
     Ok(note_leaving(serving, &ledger, &ledger.member_place_id(member_id)).await?)
 }
 
-/// Stores the place of the backups at `location`, which are about to be forgotten.
+/// Stores the place of the backups at `location`, so that the ledger still lists that place when the record of backups no longer does.
 pub(crate) async fn note_leaving_store(
     backups: &Backups,
     serving: &Serving,

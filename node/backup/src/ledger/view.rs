@@ -19,6 +19,8 @@ pub struct Facts {
     pub members: BTreeSet<u64>,
     /// The log index of the present membership. No former member has left after this entry.
     pub membership_index: u64,
+    /// The term of that entry of the log.
+    pub membership_term: u64,
     /// The ids of present or former members that have left a trace. This finds the members that a recovery from a survivor, or a release
     /// without a ledger, has removed.
     pub traced_members: BTreeSet<u64>,
@@ -29,6 +31,10 @@ pub struct Facts {
     /// The id of the replica set from whose backups this replica set was restored, and the restored log
     /// index.
     pub origin: Option<(String, u64)>,
+    /// The store from which this member was restored. That may be a copy of a store of the predecessor, at another URL.
+    pub origin_store: Option<BackupStore>,
+    /// How often the replica set was recovered from a survivor.
+    pub recoveries: u32,
     /// The departure time for places that turn out to be no longer in use.
     pub now_ms: i64,
 }
@@ -50,8 +56,13 @@ impl Ledger {
         let mut places =
             BTreeMap::from_iter(stored.iter().map(|(id, (place, _))| (id.clone(), place.clone())));
         let own = facts.replica_set.as_str();
-        for member_id in &facts.traced_members {
-            let place = member_place(own, *member_id);
+        let traced = facts.traced_members.iter().map(|member_id| member_place(own, *member_id));
+        // A survivor can't know the members and stores that were added after its own last entry.
+        let lost = (facts.recoveries > 0).then(|| PlaceRecord {
+            recovery_term: facts.membership_term,
+            ..new_place(format!("{own}/unknown/{}", facts.recoveries), KeyPlaceKind::Unknown, own)
+        });
+        for place in traced.chain(lost) {
             if places.len() < MAX_PLACES {
                 places.entry(place.id.clone()).or_insert(place);
             }
@@ -67,11 +78,23 @@ impl Ledger {
                 places.insert(place.id.clone(), place);
             }
         }
+        if let Some(((predecessor, restored_index), location)) =
+            facts.origin.as_ref().zip(facts.origin_store.clone())
+            && places.len() < MAX_PLACES
+        {
+            let mut place =
+                new_place(store_place_id(predecessor, &location), KeyPlaceKind::Store, predecessor);
+            place.store = Some(location);
+            let originals = places.values().filter(|place| place.replica_set == *predecessor);
+            add_chain_keys(&mut place, originals.flat_map(|original| &original.chain_keys));
+            leave(&mut place, restored_index + 1, facts.now_ms);
+            places.entry(place.id.clone()).or_insert(place);
+        }
         for place in places.values_mut().filter(|place| is_in_use(place)) {
-            let is_member = place.kind() == KeyPlaceKind::Member;
+            let is_store = place.kind() == KeyPlaceKind::Store;
             leave(
                 place,
-                if is_member { facts.membership_index } else { facts.applied_index + 1 },
+                if is_store { facts.applied_index + 1 } else { facts.membership_index },
                 facts.now_ms,
             );
         }
@@ -81,6 +104,8 @@ impl Ledger {
         for mut place in members.chain(stores) {
             if let Some(earlier) = places.get(&place.id) {
                 add_chain_keys(&mut place, &earlier.chain_keys);
+                place.lapsed_attestation =
+                    earlier.attestation.clone().or_else(|| earlier.lapsed_attestation.clone());
             }
             places.insert(place.id.clone(), place);
         }
@@ -130,6 +155,24 @@ impl Ledger {
             .try_fold(0, |latest_ms, place| Some(place.attestation.as_ref()?.at_ms.max(latest_ms)))
     }
 
+    /// The places of the predecessor `replica_set` that must be attested before that replica set counts as retired.
+    pub fn obstacles_to_retirement<'a>(
+        &'a self,
+        replica_set: &'a str,
+    ) -> impl Iterator<Item = &'a PlaceRecord> {
+        let members = self
+            .places()
+            .filter(move |place| place.replica_set == replica_set && place.kind() != KeyPlaceKind::Store);
+        members.filter(|place| place.attestation.is_none())
+    }
+
+    /// The log index and the term at which each recovery of `replica_set` from a survivor has continued the log.
+    pub fn recoveries_of(&self, replica_set: &str) -> Vec<(u64, u64)> {
+        let recoveries =
+            self.places().filter(|place| place.replica_set == replica_set && place.recovery_term != 0);
+        recoveries.map(|place| (place.left_index, place.recovery_term)).collect()
+    }
+
     /// A number that grows whenever a place is stored, such as by an attestation.
     pub fn revision(&self) -> u64 {
         self.stored.values().map(|(_, revision)| *revision).max().unwrap_or(0)
@@ -150,10 +193,25 @@ impl Ledger {
         places.into_values().collect()
     }
 
-    /// Adds a place that stands for the members and stores of this replica set that nobody could read.
-    pub fn add_unknown(&mut self) {
-        let place = unknown_place(&self.replica_set);
-        self.places.insert(place.id.clone(), place);
+    /// The id of the place that stands for the members and stores that this replica set gets after the state of this ledger.
+    pub fn unknown_place_id(&self) -> String {
+        unknown_place(&self.replica_set).id
+    }
+
+    /// Adds the places that this replica set may have got after the end of its backups: the store whose use `backups` announces, and
+    /// one place for all others. Backups never prove that nothing has followed them, because their store may have failed.
+    pub fn add_later_places(&mut self, backups: &BackupRecord) {
+        let next_store = backups.next_store.clone().map(|location| {
+            let store = StoreRecord {
+                id: backups.stores.last().map_or(0, |store| store.id),
+                location: Some(location),
+            };
+            // The new store's chains most likely have the customer keys of the present store's chains.
+            store_place(&self.replica_set, backups, &store)
+        });
+        for place in next_store.into_iter().chain([unknown_place(&self.replica_set)]) {
+            self.places.insert(place.id.clone(), place);
+        }
     }
 
     /// The places whose stored records are missing or outdated. A place in use needs no record.
@@ -282,7 +340,11 @@ mod tests {
 
         place.attestation = Some(Attestation::default());
         let used_again = Ledger::new(saved([place]), &facts("a", &[], &["/one"]));
-        assert_eq!(Vec::from_iter(used_again.unsaved()), Vec::from_iter(in_use.places()));
+        let place = used_again.unsaved().next().unwrap();
+        assert!(
+            is_in_use(place) && place.attestation.is_none() && place.lapsed_attestation.is_some(),
+            "{place:?}"
+        );
     }
 
     #[test]
@@ -299,6 +361,15 @@ mod tests {
         assert_eq!(Ledger::new(saved(inherited.clone()), &successor).retirement_ms("a"), None);
         inherited[1].attestation = Some(message!(Attestation { at_ms: 8 }));
         assert_eq!(Ledger::new(saved(inherited), &successor).retirement_ms("a"), Some(9));
+    }
+
+    #[test]
+    fn each_recovery_leaves_a_place_for_what_the_survivor_has_not_heard_of() {
+        let recovered =
+            |stored, recoveries| Ledger::new(stored, &Facts { recoveries, ..facts("a", &[1], &[]) });
+        let twice = recovered(saved(recovered(Vec::new(), 1).unsaved().cloned()), 2);
+        assert_eq!(holders(&twice, 49, &[]), ["a/member/1", "a/unknown/1", "a/unknown/2"]);
+        assert_eq!(holders(&twice, 50, &[]), ["a/member/1"]);
     }
 
     #[test]

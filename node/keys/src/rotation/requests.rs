@@ -165,7 +165,10 @@ async fn look(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Result<Situatio
         }
         tokio::time::sleep(SETTINGS_PAUSE).await;
     }
-    Err(refuse("the replica set has no key settings yet: retry in a few seconds"))
+    Err(refuse(
+        "the replica set has no key settings yet: retry in a few seconds. If it has never had a customer key, run `coffer kms set-cmk` \
+         first",
+    ))
 }
 
 /// Changes the targets, and retries after conflicts.

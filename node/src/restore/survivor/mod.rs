@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use coffer_access::Access;
 use coffer_archive::time_text;
-use coffer_backup::{Backups, ShippedLog};
+use coffer_backup::{Backups, RestoreOrigin, ShippedLog};
 use coffer_commands::Context;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::internal::v1::{PeerStamp, RecordLogId};
@@ -48,7 +48,7 @@ pub(super) fn recover(args: &RecoverArgs) -> Result<(), RestoreError> {
     let access_settings = config.access_settings().map_err(BootError::from)?;
     let survivor = Directory::open(&config)?;
     let commands = Context::new(Access::new(survivor.keys.clone(), access_settings), config.set_names());
-    let backups = Backups::new(commands, (&config.backup).into(), String::new());
+    let backups = Backups::new(commands, (&config.backup).into(), RestoreOrigin::default());
 
     let out = &mut io::stdout().lock();
     let mut obstacles = compare_directories(args, &config, &survivor, out)?;

@@ -124,6 +124,8 @@ pub struct BackupContents {
     sections: Vec<(DatabaseId, SealedSection)>,
     /// Every copy of a tenant's record, wherever it is.
     records: Vec<TenantRecord>,
+    /// The records in the notes of erasures.
+    pub erased_tenants: Vec<TenantRecord>,
     /// The tenants' keys that the backups yield.
     pub tenant_keys: Arc<Vec<TenantKey>>,
 }
@@ -205,6 +207,8 @@ impl BackupContents {
                 for name in listed.place.tenant_wraps()?.values().flatten() {
                     self.records.extend(chain.tenant_wrap(name)?);
                 }
+                self.erased_tenants
+                    .extend(chain.erased_tenants()?.into_iter().filter_map(|note| note.record));
                 for backup in &listed.backups {
                     self.add_backup(&chain, backup.id)?;
                     self.add_log(LogReader::new(&chain, RestorePlan::longest(listed, backup).segments))?;

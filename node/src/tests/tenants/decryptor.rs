@@ -26,7 +26,7 @@ pub(super) enum Place {
     Member(ClusterId, u64),
     /// The backups of one replica set, in the directory of this name in the test's folder.
     Store(ClusterId, String),
-    /// The ledger's entry for those members and stores of a predecessor that it can't name.
+    /// The ledger's entry for those members and stores of a lost replica set that the ledger can't name.
     Unknown(ClusterId),
 }
 
@@ -82,7 +82,7 @@ impl Traces {
         }
     }
 
-    fn tenant_id(&self) -> u64 {
+    pub(super) fn tenant_id(&self) -> u64 {
         self.records[0].id
     }
 }

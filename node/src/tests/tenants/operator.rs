@@ -59,6 +59,11 @@ pub(super) fn running_members(set: &ReplicaSet) -> BTreeSet<Place> {
     set.members.iter().map(|member| Place::Member(set.cluster.clone(), member.id)).collect()
 }
 
+/// The places that are left behind when the whole replica set is lost, and that only an attestation can settle.
+pub(super) fn lost_places(set: &ReplicaSet) -> BTreeSet<Place> {
+    running_members(set).into_iter().chain([Place::Unknown(set.cluster.clone())]).collect()
+}
+
 /// The `abandoned` places, and the backups of predecessors, which a replica set changes only once those predecessors' members are attested.
 pub(super) fn with_inherited_stores(set: &ReplicaSet, abandoned: &BTreeSet<Place>) -> BTreeSet<Place> {
     let is_inherited = |place: &Place| matches!(place, Place::Store(cluster, _) if *cluster != set.cluster);

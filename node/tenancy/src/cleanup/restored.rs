@@ -3,7 +3,7 @@
 use coffer_backup::ledger::Ledger;
 use coffer_keys::tenants::store;
 use coffer_proto::MANAGED_KEY;
-use coffer_proto::internal::v1::TenantRecord;
+use coffer_proto::internal::v1::{SettledPlace, TenantRecord};
 
 use super::machine::{Phase, phase, reviewed};
 
@@ -28,13 +28,16 @@ pub fn inherit_cleanup(
     restored_ms: i64,
 ) {
     let review = |past: PastTenant<'_>| reviewed(past.record, past.ledger, restored_ms);
+    let restored_past = restored;
     let restored = restored.map(review);
+    let unknown_place_id = latest.or(restored_past).map(|past| past.ledger.unknown_place_id());
     let latest = latest.map(review).or_else(|| restored.clone());
     // The secret was made for the chains of the backed-up replica set, and backups leave the secret out.
     tenant.conversion_secret = None;
     tenant.cleanup = restored.as_ref().and_then(|restored| restored.cleanup.clone());
     let needs_cleanup = match &restored {
-        None => store::is_erased(tenant) || !tenant.former_keys.is_empty(),
+        // A removed tenant from after the restored moment has no key here, which a cleanup could keep in the backups.
+        None => store::is_erased(tenant) || !(tenant.former_keys.is_empty() || tenant.is_removed),
         Some(restored) => {
             let has_other_keys = restored.key_version > 0 && !has_same_keys(restored, tenant);
             has_other_keys
@@ -51,10 +54,15 @@ pub fn inherit_cleanup(
     let same_cleanup = latest.filter(|latest| {
         matches!(phase(latest), Phase::Destroying | Phase::Complete) && has_same_keys(latest, tenant)
     });
+    // The members and stores that the backed-up replica set got after a complete cleanup have never had the destroyed keys.
+    let never_held = unknown_place_id
+        .filter(|_| same_cleanup.as_ref().is_some_and(|latest| phase(latest) == Phase::Complete))
+        .map(|place_id| SettledPlace { place_id, at_ms: restored_ms, is_attested: false });
     if let Some((cleanup, earlier)) =
         tenant.cleanup.as_mut().zip(same_cleanup.and_then(|latest| latest.cleanup))
     {
         cleanup.settled = earlier.settled;
+        cleanup.settled.extend(never_held);
     }
 }
 

@@ -93,7 +93,8 @@ impl AdminService {
         let v1::AddMemberRequest { id, address } = request.into_inner();
         let member = self.member.clone();
         let access = self.access.clone();
-        let run = move |serving| async move {
+        let run = move |serving: Arc<Serving>| async move {
+            ledger::try_noting_departures(&member, &serving).await;
             let verified = async {
                 access.verify_new_member(id, &address).await?;
                 coffer_keys::tenants::check_new_member(&member, id, &address).await
@@ -126,7 +127,9 @@ impl AdminService {
         let member = self.member.clone();
         let run = move |serving: Arc<Serving>| async move {
             ledger::note_leaving_member(&member, &serving, id, &deadline).await?;
-            membership::remove(serving, id, deadline).await
+            let members = membership::remove(serving.clone(), id, deadline).await?;
+            ledger::try_noting_departures(&member, &serving).await;
+            Ok(members)
         };
         self.change(&deadline, run).await
     }

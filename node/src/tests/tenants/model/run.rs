@@ -294,10 +294,7 @@ impl Run {
         let position = step.moment.unwrap_or(self.model.moments.len() - 1);
         let moment = &self.model.moments[position];
         let is_from_former_store = moment.store != self.model.store;
-        if is_from_former_store {
-            self.abandoned.insert(Place::Unknown(self.set.cluster.clone()));
-        }
-        self.abandoned.extend(operator::running_members(&self.set));
+        self.abandoned.extend(operator::lost_places(&self.set));
         operator::restore_whole_set(&mut self.set, &store_name(moment.store), moment.log_index).await;
         self.model.restore_whole_set(position);
         self.reconnect();
@@ -326,10 +323,10 @@ impl Run {
     async fn recover(&mut self, survivor: u64) {
         // A recovery may lose the writes that neither the survivor nor the backups have.
         self.set.applied_everywhere(ship_log(&self.operator).await).await;
-        self.abandoned.extend(operator::running_members(&self.set));
+        self.abandoned.extend(operator::lost_places(&self.set));
         self.abandoned.remove(&Place::Member(self.set.cluster.clone(), survivor));
         self.model.has_unattested_places = true;
-        self.set.recover_from(survivor).await;
+        self.set.recover_from(survivor, &[]).await;
         for _ in 0..2 {
             operator::add_member(&mut self.set).await;
         }
