@@ -57,6 +57,7 @@ pub async fn describe(
             erasure: tenant.erasure,
             removed_ms: tenant.removed_ms,
             released_ms: tenant.released_ms,
+            restorable_until_ms: tenant_restore::restorable_until_ms(serving, tenant)?,
         }));
         // Describing thousands of tenants must not hold up the runtime's other tasks.
         tokio::task::consume_budget().await;

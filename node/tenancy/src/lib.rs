@@ -3,6 +3,7 @@
 //! ```text
 //! describe, export                      read
 //! names                                 creates tenants, and frees the names of former ones
+//! removal                               backs up a tenant's last state, and then drops its databases
 //! erasure ──► cleanup ──► receipt       drops and strips; destroys the copies of former keys; states what was done
 //! places                                lists and attests the places of the ledger, which a cleanup waits for
 //! ```
@@ -20,6 +21,7 @@ mod failures;
 mod names;
 mod places;
 mod receipt;
+mod removal;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -40,6 +42,7 @@ pub use crate::export::{Export, Exports};
 pub use crate::names::{create, release};
 pub use crate::places::{attest, list_places};
 pub use crate::receipt::receipt;
+pub use crate::removal::remove;
 
 /// How often the leader looks at the tenants' records for work.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,14 +1,17 @@
-//! Grants on tenants: new ones need their tenant, and none outlives it.
+//! Grants on tenants: new ones need their tenant, and none outlives it. What a tenant's logins have granted on a name ends when the
+//! name leaves the tenant.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use coffer_document::ErrorCode;
+use coffer_keyring::TenantId;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
-use coffer_keys::tenants::store;
+use coffer_keys::tenants::{Logins, store};
 use coffer_proto::internal::v1::{GrantedRole, TenantRecord};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
+use coffer_replica::{Boxed, Deadline, Refusal, ServiceError, Serving, linearize, require};
 use coffer_storage::{Feature, TenantRecords, user_tag};
+use tokio::sync::MutexGuard;
 use tokio::time::timeout_at;
 
 use super::check::changed;
@@ -71,8 +74,7 @@ pub async fn forget_tenant(
     tenant: &TenantRecord,
     deadline: &Deadline,
 ) -> Result<(), ServiceError> {
-    let turn = timeout_at(deadline.at(), access.changing.lock()).await;
-    let _turn = turn.map_err(|_| ServiceError::Deadline("other changes of users were complete"))?;
+    let _turn = take_turn(access, deadline).await?;
     let serving = access.member.serving()?;
     // Its name and its patterns may be another tenant's by now.
     let (tenant, _) = match store::find(&serving, &tenant.name, deadline).await? {
@@ -84,17 +86,66 @@ pub async fn forget_tenant(
     // A database that exists has matched its patterns, but was never converted.
     let is_its_name =
         |name: &str| TenantRecords::covers(&tenant, name) && serving.engine.databases().id(name).is_none();
-    let after = without_rights_on(&before, |database| database == scope || is_its_name(database));
-    note_dropped_users(&serving, &tenant, &before, &after).await?;
-    let records = Record::differences(&before, &after);
+    let after = without_rights_on(&before, |_, database| database == scope || is_its_name(database));
+    store_revocation(access, &tenant, (&before, &after), "its rights", deadline).await
+}
+
+impl Logins for Access {
+    fn revoke_on_leaving_names<'a>(
+        &'a self,
+        tenant: &'a TenantRecord,
+        kept_patterns: &'a [String],
+    ) -> Boxed<'a, Result<MutexGuard<'a, ()>, ServiceError>> {
+        Box::pin(async move {
+            let deadline = Deadline::after(store::RAFT_LIMIT);
+            let turn = take_turn(self, &deadline).await?;
+            let serving = self.member.serving()?;
+            linearize(&serving.raft, &deadline).await?;
+            let databases = serving.engine.databases();
+            // The tenant's logins have no rights on a database that awaits its conversion.
+            let is_own = |name: &str| {
+                TenantRecords::covers(tenant, name)
+                    && databases
+                        .id(name)
+                        .is_none_or(|id| databases.tenant_of(id) == Some(TenantId(tenant.id)))
+            };
+            let before = self.users()?;
+            // The tenant's logins can change only the users and roles of the tenant's own databases.
+            let after = without_rights_on(&before, |home, database| {
+                is_own(home) && is_own(database) && !TenantRecords::matches(kept_patterns, database)
+            });
+            let what = "rights on names that leave it";
+            store_revocation(self, tenant, (&before, &after), what, &deadline).await?;
+            Ok(turn)
+        })
+    }
+}
+
+/// Waits for other changes of users and roles, and holds up further ones until the result is dropped.
+async fn take_turn<'a>(access: &'a Access, deadline: &Deadline) -> Result<MutexGuard<'a, ()>, ServiceError> {
+    let turn = timeout_at(deadline.at(), access.changing.lock()).await;
+    turn.map_err(|_| ServiceError::Deadline("other changes of users were complete"))
+}
+
+/// Stores the users and roles of `after`, which have lost rights on names of `tenant`. `what` names those rights in the audit log.
+async fn store_revocation(
+    access: &Access,
+    tenant: &TenantRecord,
+    (before, after): (&Users, &Users),
+    what: &str,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    let serving = access.member.serving()?;
+    note_dropped_users(&serving, tenant, before, after).await?;
+    let records = Record::differences(before, after);
     let count = records.len();
     for record in records {
-        record.put(&serving, &before, deadline).await?;
+        record.put(&serving, before, deadline).await?;
     }
     if count > 0 {
         let dropped = before.by_name.len() - after.by_name.len();
         let detail = format!(
-            "its rights were taken from {count} users and roles, and {dropped} of those users were dropped"
+            "{what} were taken from {count} users and roles, and {dropped} of those users were dropped"
         );
         let event = AuditEvent::new(AuditAction::TenantChanged { tenant: tenant.name.clone(), detail });
         access.keys.audit.record(event);
@@ -124,24 +175,27 @@ async fn note_dropped_users(
     store::edit(serving, tenant, note).await.map(drop)
 }
 
-fn without_rights_on(before: &Users, is_meant: impl Fn(&str) -> bool) -> Users {
+/// Takes away the rights that `is_meant` selects, given the database of their holder and the database that they are on. Drops the users
+/// and roles of a database whose own rights are selected, and those that are left without rights.
+fn without_rights_on(before: &Users, is_meant: impl Fn(&str, &str) -> bool) -> Users {
     let mut after = before.clone();
     let mut dropped = BTreeSet::new();
-    let is_kept = |dropped: &BTreeSet<UserName>, grant: &GrantedRole| {
-        !is_meant(&grant.database) && !dropped.contains(&UserName::new(&grant.database, &grant.role))
+    let is_kept = |dropped: &BTreeSet<UserName>, holder: &UserName, grant: &GrantedRole| {
+        !is_meant(&holder.database, &grant.database)
+            && !dropped.contains(&UserName::new(&grant.database, &grant.role))
     };
     // Dropping a role can leave those empty that inherit it.
     loop {
         let known = dropped.len();
         after.roles.edit().retain(|name, role| {
-            let is_affected = role.privileges.iter().any(|one| is_meant(&one.database))
-                || !role.roles.iter().all(|one| is_kept(&dropped, one));
+            let is_affected = role.privileges.iter().any(|one| is_meant(&name.database, &one.database))
+                || !role.roles.iter().all(|one| is_kept(&dropped, name, one));
             if is_affected {
                 let role = Arc::make_mut(role);
-                role.privileges.retain(|privilege| !is_meant(&privilege.database));
-                role.roles.retain(|grant| is_kept(&dropped, grant));
+                role.privileges.retain(|privilege| !is_meant(&name.database, &privilege.database));
+                role.roles.retain(|grant| is_kept(&dropped, name, grant));
             }
-            let goes = is_meant(&name.database)
+            let goes = is_meant(&name.database, &name.database)
                 || (is_affected
                     && role.privileges.is_empty()
                     && role.roles.is_empty()
@@ -154,11 +208,11 @@ fn without_rights_on(before: &Users, is_meant: impl Fn(&str) -> bool) -> Users {
         }
     }
     after.by_name.retain(|name, user| {
-        let is_affected = !user.roles.iter().all(|grant| is_kept(&dropped, grant));
+        let is_affected = !user.roles.iter().all(|grant| is_kept(&dropped, name, grant));
         if is_affected {
-            Arc::make_mut(user).roles.retain(|grant| is_kept(&dropped, grant));
+            Arc::make_mut(user).roles.retain(|grant| is_kept(&dropped, name, grant));
         }
-        let goes = is_meant(&name.database) || (is_affected && user.roles.is_empty());
+        let goes = is_meant(&name.database, &name.database) || (is_affected && user.roles.is_empty());
         !goes || user.roles.iter().any(owns_key)
     });
     after
@@ -207,7 +261,7 @@ mod tests {
                 UserRecord { roles: grants(roles), ..Default::default() }.into(),
             );
         }
-        let after = without_rights_on(&users, |database| ["acme", "tenant/acme"].contains(&database));
+        let after = without_rights_on(&users, |_, database| ["acme", "tenant/acme"].contains(&database));
         let left =
             Vec::from_iter(after.by_name.iter().map(|(name, user)| (name.name.as_str(), user.roles.clone())));
         assert_eq!(

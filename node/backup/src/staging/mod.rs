@@ -51,6 +51,8 @@ pub(crate) struct Staging {
     pub(crate) keeps_expiry: bool,
     /// Set for the restore of a whole tenant, which writes even while that tenant is suspended or at its quota.
     pub(crate) whole_tenant: Option<TenantId>,
+    /// If set, the only databases that the restore may fill. The restore then creates none.
+    pub(crate) only_into: Option<Vec<DatabaseId>>,
     /// Whether any `expireAfterSeconds` was left out.
     pub(crate) has_removed_expiry: bool,
     pub(crate) collections: Vec<Staged>,
@@ -66,6 +68,7 @@ impl Staging {
             term,
             keeps_expiry: false,
             whole_tenant: None,
+            only_into: None,
             has_removed_expiry: false,
             collections: Vec::new(),
             documents: 0,
@@ -115,7 +118,16 @@ impl Staging {
 
     async fn create(&mut self, database: &str, name: String, definition: CollectionDefinition) -> Result<()> {
         validate_namespace(database, &name).map_err(ServiceError::from)?;
-        let database = self.database_or_new(database).await?;
+        let database = match &self.only_into {
+            None => self.database_or_new(database).await?,
+            Some(allowed) => {
+                let present = self.serving.engine.databases().id(database).filter(|id| allowed.contains(id));
+                let why = || {
+                    format!("the database {database} was dropped during the restore: start the restore again")
+                };
+                present.ok_or_else(|| refuse::<ServiceError>(why()))?
+            }
+        };
         let temporary_name = staged_collection(self.term, rand::random());
         self.collections.push(Staged { database, temporary_name: temporary_name.clone(), name });
         let mut options = definition.options.filter(|options| *options != CollectionOptions::default());

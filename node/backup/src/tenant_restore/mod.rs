@@ -7,10 +7,12 @@
 //! - Before the switch the tenant's data is unchanged, so the next leader starts over. The switch records that it was applied, so no
 //!   leader repeats it.
 //! - A switch replaces only data that the backups have, so a restore in place can be undone.
+//! - A restore reverts only the removal that was there when the restore was ordered.
 
 mod beside;
 mod queue;
 mod read;
+mod saved_state;
 mod work;
 
 use std::collections::HashMap;
@@ -25,6 +27,7 @@ use coffer_proto::v1::{RestoreTarget, RestoreTenantRequest, TenantRestore};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
+pub use self::saved_state::{SavedState, back_up_present_state, has_backups, restorable_until_ms};
 pub(crate) use self::work::run;
 use crate::backups::{Backups, lock};
 use crate::calls::leading;
@@ -49,7 +52,13 @@ pub async fn order(
     check_state(&tenant, serving.now_ms())?;
     let target = target(&tenant, &request).map_err(ServiceError::from)?;
     let restore = message!(TenantRestore { request: Some(request), ordered_ms: serving.now_ms() });
-    let job = TenantRestoreJob { restore: Some(restore), tenant_id: tenant.id, target };
+    let job = TenantRestoreJob {
+        restore: Some(restore),
+        tenant_id: tenant.id,
+        target,
+        ordered_index: serving.engine.databases().published_index(),
+        removed_ms: tenant.removed_ms,
+    };
     let (restore, is_new) = queue::edit(&serving, |jobs| queue::enter(jobs, job.clone())).await?;
     if is_new {
         store::audit(&backups.keys, &tenant.name, format!("its restore {} was ordered", restore.id));

@@ -102,7 +102,7 @@ mod tests {
         TenantRestoreJob {
             restore: Some(message!(TenantRestore { request: request })),
             tenant_id,
-            target: None,
+            ..TenantRestoreJob::default()
         }
     }
 

@@ -2,6 +2,7 @@
 //! staging task.
 
 use coffer_archive::{ArchiveError, Target};
+use coffer_document::MAX_DATABASE_NAME_BYTES;
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_keys::tenants::copies::is_copy;
 use coffer_proto::internal::v1::TenantRecord;
@@ -75,6 +76,17 @@ impl PastState {
         if past.is_empty() {
             return Err(refuse(format!(
                 "the tenant had no database at log index {log_index}: choose another moment"
+            )));
+        }
+        if let Some((_, name)) =
+            past.iter().find(|(_, name)| name.len() + suffix.len() > MAX_DATABASE_NAME_BYTES)
+        {
+            return Err(refuse(format!(
+                "with this suffix, the name of the database {name} would have more than {MAX_DATABASE_NAME_BYTES} bytes: {}",
+                match MAX_DATABASE_NAME_BYTES.saturating_sub(name.len()) {
+                    0 => "restore in place, or give that database a shorter name of the tenant with `coffer restore --as`".to_owned(),
+                    room => format!("choose a suffix of up to {room} bytes with --beside=SUFFIX"),
+                }
             )));
         }
         let databases = past.into_iter().map(|(id, name)| (id, name + suffix)).collect();

@@ -7,22 +7,23 @@ use std::time::Duration;
 
 use coffer_archive::{ArchiveError, Target};
 use coffer_commands::tenants::await_opening;
-use coffer_keyring::TenantId;
-use coffer_keys::tenants::copies::is_copy;
+use coffer_keyring::{DatabaseId, TenantId};
+use coffer_keys::tenants::copies::{self, is_copy};
 use coffer_keys::tenants::{drop_databases, mark_removed, no_tenant, require_encryption, store};
-use coffer_proto::internal::v1::{TenantRecord, TenantRestoreJob};
+use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{DropDatabase, TenantRecord, TenantRestoreJob};
 use coffer_proto::v1::{RestoreTenantRequest, TenantRestore};
-use coffer_replica::{Deadline, PausePoint, ServiceError, Serving};
+use coffer_replica::{Deadline, PausePoint, ServiceError, Serving, propose_system};
 use coffer_storage::SystemKind;
 use coffer_storage::sequencer::{LAST_SWITCH, Switch};
 use tokio::time::{sleep, timeout_at};
 
-use super::beside::{self, NewCopies};
 use super::read::PastState;
-use super::{check_state, queue};
+use super::saved_state::{back_up_present_state, current_chains};
+use super::{beside, check_state, queue};
 use crate::backups::{Backups, lock};
 use crate::error::{Result, refuse};
-use crate::record::{self, RAFT_LIMIT, open_chains, short};
+use crate::record::{self, RAFT_LIMIT, short};
 use crate::scratch::ScratchHost;
 use crate::staging::{ENTRY_LIMIT, PieceSender, Staging};
 use crate::worker::in_background;
@@ -40,7 +41,10 @@ struct Attempt<'a> {
     request: RestoreTenantRequest,
     restore: TenantRestore,
     staging: Staging,
-    copies: NewCopies,
+    /// The log index at which the restore was ordered. Databases with higher ids are newer.
+    ordered_index: u64,
+    /// The tenant's `removed_ms` when the restore was ordered; `None` if release 0.3.0 has stored the job.
+    ordered_removed_ms: Option<i64>,
 }
 
 /// Runs the queued tenant restores one at a time. Between restores, frees the names of copies that were
@@ -49,7 +53,7 @@ pub(crate) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u6
     let mut changes = serving.engine.system().changes();
     loop {
         changes.mark_unchanged();
-        let forgotten = Box::pin(beside::forget_dropped(serving)).await;
+        let forgotten = Box::pin(beside::forget_dropped(backups, serving)).await;
         let jobs = queue::read(serving).map(|(jobs, _)| jobs).unwrap_or_default();
         let step = match jobs.into_iter().find(queue::is_unfinished) {
             Some(job) => Box::pin(Attempt::new(backups, serving, term, job).run()).await,
@@ -83,7 +87,11 @@ impl<'a> Attempt<'a> {
             request,
             restore,
             staging,
-            copies: NewCopies::default(),
+            ordered_index: match job.ordered_index {
+                0 => serving.engine.databases().published_index(),
+                index => index,
+            },
+            ordered_removed_ms: (job.ordered_index != 0).then_some(job.removed_ms),
         }
     }
 
@@ -100,12 +108,10 @@ impl<'a> Attempt<'a> {
                     &failure.map_or_else(|| "it has changed nothing".to_owned(), |error| error.to_string()),
                 );
                 self.staging.discard().await;
-                if let Ok(tenant) = self.tenant()
-                    && let Err(error) = self.copies.discard(self.serving, &tenant).await
-                {
-                    tracing::warn!(tenant = tenant.name, %error, "a failed restore has left empty databases");
-                }
             }
+        }
+        if let Err(error) = self.drop_empty_databases().await {
+            tracing::warn!(tenant = self.request.name, %error, "a restore has left empty databases");
         }
         self.end_return().await?;
         self.restore.finished_ms = self.serving.now_ms();
@@ -116,6 +122,43 @@ impl<'a> Attempt<'a> {
             &self.request.name,
             format!("its restore {} {outcome}", self.restore.id),
         );
+        Ok(())
+    }
+
+    /// Drops the databases that the switch has emptied, or those that a failed restore has created. A database into which a client has
+    /// written stays. After a failure, such a database no longer counts as a copy.
+    async fn drop_empty_databases(&self) -> Result<()> {
+        let tenant = self.tenant()?;
+        let has_failed = !self.restore.failure.is_empty();
+        let is_left_over = |id: DatabaseId| match has_failed {
+            true => id.0 > self.ordered_index,
+            false => self.is_in_place() && !is_copy(&tenant, id),
+        };
+        let mut databases = store::databases(self.serving, &tenant);
+        databases.retain(|(_, id)| is_left_over(*id));
+        if has_failed {
+            copies::mark(self.serving, &tenant, &Vec::from_iter(databases.iter().map(|(_, id)| *id)), false)
+                .await?;
+        }
+        for (name, id) in databases {
+            let is_empty =
+                || self.serving.engine.catalogs().list_collections(id).is_ok_and(|all| all.is_empty());
+            if !is_empty() {
+                continue;
+            }
+            // The sequencer checks once more, because a client can write meanwhile.
+            let drop = DropDatabase {
+                name,
+                database_id: id.0,
+                keep_sessions: true,
+                only_if_empty: true,
+                ..DropDatabase::default()
+            };
+            match propose_system(self.serving, Action::DropDatabase(drop), RAFT_LIMIT).await {
+                Err(error) if is_empty() => return Err(error.into()),
+                _ => {}
+            }
+        }
         Ok(())
     }
 
@@ -196,7 +239,15 @@ impl<'a> Attempt<'a> {
         let live = self.serving.engine.clone();
         let sent = tokio::spawn(in_background(move || past.send(&live, &sender)));
         if !self.is_in_place() {
-            self.copies.create((self.backups, self.serving), &self.staging, tenant, &names).await?;
+            let copies = beside::create_copies(
+                (self.backups, self.serving),
+                &self.staging,
+                tenant,
+                &names,
+                self.ordered_index,
+            )
+            .await?;
+            self.staging.only_into = Some(copies);
         }
         while let Some(piece) = pieces.recv().await {
             self.check_wanted(&tenant.name)?;
@@ -208,17 +259,10 @@ impl<'a> Attempt<'a> {
         sent.await.map_err(|_| ArchiveError::Cancelled)?
     }
 
-    /// Returns the ids of the open chains that have a backup. Only these chains can restore the present
-    /// state.
-    fn current_chains(&self) -> Result<Vec<u64>> {
-        let record = record::read(&self.serving.engine)?;
-        Ok(open_chains(&record).filter(|(_, open)| open.backups > 0).map(|(chain, _)| chain.id).collect())
-    }
-
     /// Ships the log, because the target may be later than the last shipment. A failed shipment is an error
     /// only if the target is the latest state, which would silently lack the last writes.
     async fn ship_target(&self) -> Result<()> {
-        if self.current_chains()?.is_empty() {
+        if current_chains(self.serving)?.is_empty() {
             return Ok(());
         }
         match self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await {
@@ -229,18 +273,10 @@ impl<'a> Attempt<'a> {
 
     /// Ships all acknowledged writes, and returns a log index at which the backups can restore them.
     async fn back_up_present_state(&self) -> Result<u64> {
-        let before = self.current_chains()?;
-        if !before.is_empty() {
-            let shipped = self.backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await;
-            // A closed chain never reopens, so a chain that is open before and after the shipment has
-            // received the shipment.
-            if self.current_chains()?.iter().any(|chain| before.contains(chain)) {
-                return Ok(shipped?.index);
-            }
-        }
-        Err(refuse(
-            "backups are paused, or the first is not complete, so the present state would be lost: resume them, or restore beside it",
-        ))
+        let saved = back_up_present_state(self.backups, self.serving, &Deadline::after(RAFT_LIMIT)).await?;
+        saved.map(|saved| saved.index).ok_or_else(|| {
+            refuse("backups are paused, or the first is not complete, so the present state would be lost: resume them, or restore beside it")
+        })
     }
 
     /// Reverts the removal of `tenant`, and marks the tenant as returning. The tenant's requests stay refused
@@ -252,6 +288,13 @@ impl<'a> Attempt<'a> {
         require_encryption(self.serving)?;
         let revive = |tenant: &mut TenantRecord| {
             check_state(tenant, self.serving.now_ms())?;
+            if !self.is_in_place()
+                || self.ordered_removed_ms.is_some_and(|ordered| ordered != tenant.removed_ms)
+            {
+                return Err(refuse(
+                    "the tenant was removed after this restore was ordered: to bring it back, order another",
+                ));
+            }
             tenant.is_removed = false;
             tenant.removed_ms = 0;
             tenant.is_returning = true;
@@ -273,6 +316,7 @@ impl<'a> Attempt<'a> {
             } else if !tenant.is_removed {
                 tenant.is_returning = false;
                 tenant.removed_index = 0;
+                tenant.removal_chain = 0;
             }
             Ok(())
         };
@@ -301,7 +345,7 @@ impl<'a> Attempt<'a> {
         let turn = timeout_at(deadline.at(), self.backups.commands.new_databases.lock()).await;
         let _no_new_databases =
             turn.map_err(|_| ServiceError::Deadline("another new database was entered in the log"))?;
-        // Databases that are newer than the restored state become empty.
+        // Databases that are newer than the restored state become empty, and are dropped after the switch.
         for (_, id) in replaced() {
             staged.entry(id).or_default();
         }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bson::{RawArrayBuf, RawDocument};
 use bytes::Bytes;
+use coffer_access::Access;
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
-use coffer_keys::Keys;
 use coffer_memory::{Bill, Consumer};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
@@ -54,7 +54,7 @@ pub struct Write {
     ids_ms: i64,
     ids_number: u64,
     new_databases: Arc<Mutex<()>>,
-    keys: Arc<Keys>,
+    access: Arc<Access>,
     pub(crate) abandoned: Arc<AbandonedCollections>,
 }
 
@@ -222,7 +222,7 @@ where
         ids_ms,
         ids_number,
         new_databases,
-        keys: context.access.keys.clone(),
+        access: context.access.clone(),
         abandoned: context.abandoned.clone(),
     }));
     detached(async move {
@@ -338,7 +338,8 @@ impl Write {
             return Err(Refusal::new(ErrorCode::DatabaseDifferCase, message).into());
         }
         self.serving.engine.databases().space().check_growth()?;
-        Box::pin(coffer_keys::tenants::sign_up(&self.keys, &self.serving, name)).await?;
+        Box::pin(coffer_keys::tenants::sign_up(&self.access.keys, &*self.access, &self.serving, name))
+            .await?;
         self.admit(name)?;
         self.serving.engine.tenants().check_new_name(name)?;
         if self.commands.origin == Origin::Client {
@@ -347,6 +348,7 @@ impl Write {
             {
                 self.serving.engine.databases().gate().check_not_restored(tenant, since)?;
             }
+            coffer_keys::tenants::check_spelling(&self.serving, name)?;
             let room = self.serving.engine.databases().gate().check_room_for_database(name);
             room.map_err(|error| ServiceError::from_storage("check a quota", &error))?;
         }

@@ -73,7 +73,7 @@ impl TenantLifecycle for TenantsService {
     ) -> Result<Response<v1::TenantDetails>, Status> {
         let change: Change<v1::ChangeTenantRequest, _> = |backups, serving, request, by| {
             Box::pin(async move {
-                tenants::change(&backups.keys, serving, &request, by).await?;
+                tenants::change(&backups.keys, &*backups.commands.access, serving, &request, by).await?;
                 details(backups, serving, &request.name, by).await
             })
         };

@@ -106,7 +106,7 @@ impl Tenants for TenantsService {
         request: Request<v1::RemoveTenantRequest>,
     ) -> Result<Response<v1::RemoveTenantResponse>, Status> {
         let remove: Change<_, _> =
-            |backups, serving, request, by| Box::pin(tenants::remove(&backups.keys, serving, request, by));
+            |backups, serving, request, by| Box::pin(coffer_tenancy::remove(backups, serving, request, by));
         observed("RemoveTenant", self.change(request, remove)).await
     }
 }

@@ -248,8 +248,11 @@ pub async fn try_key(keys: &Keys, record: &[u8]) -> String {
     unwrapped.err().map(|error| error.to_string()).unwrap_or_default()
 }
 
-/// The latest record of a tenant that is not removed for good.
-pub(super) async fn find_listed(
+/// The latest record of a tenant that `ListTenants` shows.
+///
+/// # Errors
+/// This member doesn't lead, or there is no such tenant.
+pub async fn find_listed(
     serving: &Serving,
     name: &str,
     deadline: &Deadline,

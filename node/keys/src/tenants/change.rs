@@ -6,6 +6,7 @@ use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
 use super::calls::LINK_SETUP_MS;
+use super::leaving_names::{self, Logins};
 use super::remove::forget_unconverted;
 use super::{check, store};
 use crate::Keys;
@@ -25,13 +26,14 @@ pub async fn match_databases(
     Ok(plain.filter(|name| records.owner(name).is_none_or(store::is_gone)).collect())
 }
 
-/// Changes the fields that the request has.
+/// Changes the fields that the request has. The tenant's users lose their rights on names that leave its patterns.
 ///
 /// # Errors
 /// This member doesn't lead; the tenant is being removed; or a pattern is invalid, is another tenant's, or no longer covers one of
 /// this tenant's databases.
 pub async fn change(
     keys: &Keys,
+    logins: &dyn Logins,
     serving: &Serving,
     request: &ChangeTenantRequest,
     deadline: &Deadline,
@@ -40,7 +42,7 @@ pub async fn change(
     let patterns = (!given.is_empty()).then(|| check::patterns(given)).transpose()?;
     let (before, _) = store::find(serving, &request.name, deadline).await?;
     require(serving.features(), Feature::TenantLifecycle)?;
-    let (after, _) = store::edit(serving, &before, |tenant| {
+    let (after, _) = leaving_names::edit(logins, serving, &before, |tenant| {
         check::present(tenant)?;
         if let Some(patterns) = patterns.as_ref().filter(|patterns| **patterns != tenant.databases) {
             set_patterns(serving, tenant, patterns)?;

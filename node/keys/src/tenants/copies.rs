@@ -11,6 +11,7 @@ use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::{Refusal, ServiceError, Serving};
 use coffer_storage::{Feature, TenantRecords};
 
+use super::leaving_names::{self, Logins};
 use super::rule::Rule;
 use super::{check, policy, store};
 
@@ -96,7 +97,11 @@ pub fn has_dropped(serving: &Serving, tenant: &TenantRecord) -> bool {
 ///
 /// # Errors
 /// This member doesn't lead, or a database with such a name was created just now.
-pub async fn forget_dropped(serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
+pub async fn forget_dropped(
+    logins: &dyn Logins,
+    serving: &Serving,
+    tenant: &TenantRecord,
+) -> Result<(), ServiceError> {
     let forget = |tenant: &mut TenantRecord| {
         let databases = serving.engine.databases();
         if has_dropped(serving, tenant) {
@@ -105,7 +110,7 @@ pub async fn forget_dropped(serving: &Serving, tenant: &TenantRecord) -> Result<
         }
         Ok(())
     };
-    store::edit(serving, tenant, forget).await.map(drop)
+    leaving_names::edit(logins, serving, tenant, forget).await.map(drop)
 }
 
 /// Frees the name of the new `database` for a sign-up, if a tenant has that name only for a copy that was dropped. This happens when the
@@ -113,7 +118,11 @@ pub async fn forget_dropped(serving: &Serving, tenant: &TenantRecord) -> Result<
 ///
 /// # Errors
 /// This member doesn't lead.
-pub(super) async fn release_for_sign_up(serving: &Serving, database: &str) -> Result<(), ServiceError> {
+pub(super) async fn release_for_sign_up(
+    logins: &dyn Logins,
+    serving: &Serving,
+    database: &str,
+) -> Result<(), ServiceError> {
     let is_meant = |name: &str| name.eq_ignore_ascii_case(database);
     let records = store::read(serving)?;
     let holder =
@@ -126,7 +135,7 @@ pub(super) async fn release_for_sign_up(serving: &Serving, database: &str) -> Re
         remove_patterns(tenant, is_meant);
         Ok(())
     };
-    store::edit(serving, holder, release).await.map(drop)
+    leaving_names::edit(logins, serving, holder, release).await.map(drop)
 }
 
 /// Removes the patterns of copies that `is_unused` selects.

@@ -1,5 +1,6 @@
 //! Adds tenants: on an operator's request, or by the rule when a database is first written to.
 
+use coffer_document::ErrorCode;
 use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{CreateTenantRequest, Tenant, TenantLogin};
@@ -9,6 +10,7 @@ use coffer_storage::Feature;
 use coffer_storage::raft::wire::FORMAT;
 
 use super::calls::{check_login, put_with_new_key, require_encryption, settled};
+use super::leaving_names::Logins;
 use super::login::TenantService;
 use super::rule::Rule;
 use super::{check, policy, store};
@@ -130,12 +132,17 @@ impl NewTenant {
 ///
 /// # Errors
 /// The name falls under the rule, but its tenant can't be created. The database must not be created either then.
-pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<(), ServiceError> {
+pub async fn sign_up(
+    keys: &Keys,
+    logins: &dyn Logins,
+    serving: &Serving,
+    database: &str,
+) -> Result<(), ServiceError> {
     let text = policy::read(serving)?.0.rule;
     let Some((name, pattern)) = Rule::parse(&text).ok().and_then(|rule| rule.tenant_of(database)) else {
         return Ok(());
     };
-    super::copies::release_for_sign_up(serving, database).await?;
+    super::copies::release_for_sign_up(logins, serving, database).await?;
     if store::read(serving)?.owner(database).is_some() {
         return Ok(());
     }
@@ -163,6 +170,29 @@ pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<(
     tenant.store(keys, serving, &taken).await?;
     store::audit(keys, &name, "created by the rule, under a managed key");
     Ok(())
+}
+
+/// Refuses a new database whose name spells the customer in another case than the customer's tenant does. Patterns ignore case, so the
+/// rule would otherwise put the customers `acme` and `Acme` into one tenant.
+///
+/// # Errors
+/// `DatabaseDifferCase`; a record is unreadable.
+pub fn check_spelling(serving: &Serving, database: &str) -> Result<(), ServiceError> {
+    let Ok(rule) = Rule::parse(&policy::read(serving)?.0.rule) else { return Ok(()) };
+    let records = store::read(serving)?;
+    let Some(tenant) = records.owner(database) else { return Ok(()) };
+    let databases = store::databases(serving, tenant);
+    // Releases before 0.4.0 noted no `created_index`, and wrote the pattern of a sign-up in lower case.
+    let patterns = tenant.databases.iter().filter(|_| tenant.created_index != 0);
+    let known =
+        databases.iter().map(|(name, _)| name.as_str()).chain(patterns.map(|one| one.trim_end_matches('*')));
+    let Some(spelling) = rule.other_spelling(database, known) else { return Ok(()) };
+    let why = format!(
+        "the name {database} falls to the tenant {}, whose databases have {spelling} in another case: write {spelling} for the same \
+         customer, or choose another name for another customer",
+        tenant.name
+    );
+    Err(Refusal::new(ErrorCode::DatabaseDifferCase, why).into())
 }
 
 /// Checks that this replica set can have new tenants that need `feature`.

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use coffer_document::ErrorCode;
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DropDatabase, TenantRecord};
@@ -13,6 +14,7 @@ use coffer_storage::{Feature, TenantRecords};
 use tokio::time::Instant;
 
 use super::calls::find_listed;
+use super::leaving_names::{self, Logins};
 use super::store;
 use crate::Keys;
 
@@ -28,6 +30,7 @@ const OPENING_WAIT: Duration = Duration::from_secs(3);
 /// This member doesn't lead, or the tenant has databases that are not to be dropped.
 pub async fn remove(
     keys: &Keys,
+    logins: &dyn Logins,
     serving: &Serving,
     request: RemoveTenantRequest,
     deadline: &Deadline,
@@ -45,7 +48,7 @@ pub async fn remove(
     };
     let refused_until_ms = if tenant.kept_until_ms > serving.now_ms() { tenant.kept_until_ms } else { 0 };
     if serving.features().has(Feature::TenantLifecycle) {
-        store::edit(serving, &tenant, |tenant| {
+        leaving_names::edit(logins, serving, &tenant, |tenant| {
             mark_removed(serving, tenant);
             Ok(())
         })
@@ -55,6 +58,43 @@ pub async fn remove(
     }
     store::audit(keys, &tenant.name, format!("removed, with {} databases", dropped_databases.len()));
     Ok(RemoveTenantResponse { dropped_databases, refused_until_ms })
+}
+
+/// Whether this member has locked a tenant because the tenant's key service has denied the key.
+pub async fn is_revoked(serving: &Serving, tenant: &TenantRecord) -> bool {
+    await_opening(serving, tenant).await;
+    let refusal = |(name, _): &(String, DatabaseId)| serving.engine.tenants().refusal(name);
+    store::databases(serving, tenant)
+        .first()
+        .and_then(refusal)
+        .is_some_and(|error| error.code == ErrorCode::TenantKeyRevoked as i32)
+}
+
+async fn await_opening(serving: &Serving, tenant: &TenantRecord) {
+    let until = Instant::now() + OPENING_WAIT;
+    for (name, _) in store::databases(serving, tenant) {
+        serving.engine.tenants().await_opening(&name, until).await;
+    }
+}
+
+/// Refuses a tenant's requests for good. No write of a client follows in the log, so any later index has the tenant's last state. Returns
+/// the tenant's record, and whether any of its databases is locked.
+///
+/// # Errors
+/// This member doesn't lead.
+pub async fn begin_removal(
+    serving: &Serving,
+    tenant: &TenantRecord,
+) -> Result<(TenantRecord, bool), ServiceError> {
+    await_opening(serving, tenant).await;
+    // A locked database can't report which writes it has. Their retries must find no new one of its name.
+    let is_locked = serving.engine.tenants().status(TenantId(tenant.id)).locked > 0;
+    let close = |tenant: &mut TenantRecord| {
+        tenant.is_removed = true;
+        tenant.kept_until_ms = if is_locked { serving.now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
+        Ok(())
+    };
+    Ok((store::edit(serving, tenant, close).await?.0, is_locked))
 }
 
 /// Refuses a tenant's requests for good, and drops its databases. If it is being erased, that includes those that await their
@@ -67,20 +107,7 @@ pub async fn drop_databases(
     tenant: &TenantRecord,
 ) -> Result<(TenantRecord, Vec<String>), ServiceError> {
     let tenants = serving.engine.tenants();
-    let until = Instant::now() + OPENING_WAIT;
-    for (name, _) in store::databases(serving, tenant) {
-        tenants.await_opening(&name, until).await;
-    }
-    // A locked database can't report which writes it has. Their retries must find no new one of its name.
-    let even_if_locked = tenants.status(TenantId(tenant.id)).locked > 0;
-    let close = |tenant: &mut TenantRecord| {
-        tenant.is_removed = true;
-        tenant.kept_until_ms =
-            if even_if_locked { serving.now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
-        Ok(())
-    };
-    // No write of a client follows this record in the log, so any later index has the tenant's last state.
-    let (mut tenant, _) = store::edit(serving, tenant, close).await?;
+    let (mut tenant, even_if_locked) = begin_removal(serving, tenant).await?;
     let is_erased = tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0);
     let plain = if is_erased && tenant.removed_ms == 0 { tenants.unconverted(&tenant) } else { Vec::new() };
     if serving.features().has(Feature::TenantLifecycle) {
@@ -102,6 +129,7 @@ pub async fn drop_databases(
             keep_sessions: true,
             state: None,
             even_if_locked,
+            only_if_empty: false,
         };
         coffer_replica::check(propose_system(serving, Action::DropDatabase(drop), store::RAFT_LIMIT).await?)?;
         dropped.push(name);
@@ -110,7 +138,7 @@ pub async fn drop_databases(
     Ok((tenant, dropped))
 }
 
-/// Completes the removal of a tenant that has no database left.
+/// Completes the removal of a tenant that has no database left. A tenant that never had a key loses its patterns, unless it is erased.
 pub fn mark_removed(serving: &Serving, tenant: &mut TenantRecord) {
     if tenant.removed_ms != 0 {
         return;

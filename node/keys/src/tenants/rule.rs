@@ -35,14 +35,36 @@ impl Rule {
         Ok(Self { prefix: prefix.to_ascii_lowercase(), suffix: suffix.to_ascii_lowercase(), is_open })
     }
 
-    /// The name and the pattern of the tenant that `database` belongs to; `None` if the rule doesn't apply to it.
+    /// The name and the pattern of the tenant that `database` belongs to; `None` if the rule doesn't apply to it. The name is in lower
+    /// case, and the pattern keeps the customer's spelling.
     pub(super) fn tenant_of(&self, database: &str) -> Option<(String, String)> {
         let Self { prefix, suffix, is_open } = self;
-        let database = database.to_ascii_lowercase();
-        let rest =
-            database.strip_prefix(prefix).filter(|_| !SHARED_DATABASES.contains(&database.as_str()))?;
+        let customer = self.customer_in(database)?;
+        Some((
+            customer.to_ascii_lowercase(),
+            format!("{prefix}{customer}{suffix}{}", if *is_open { "*" } else { "" }),
+        ))
+    }
+
+    /// How the `known` names spell the customer of `database`, if some have that customer, but none in the same case.
+    pub(super) fn other_spelling<'a>(
+        &self,
+        database: &str,
+        known: impl Iterator<Item = &'a str>,
+    ) -> Option<&'a str> {
+        let customer = self.customer_in(database)?;
+        let spellings = known.filter_map(|name| self.customer_in(name));
+        let spellings = Vec::from_iter(spellings.filter(|spelling| spelling.eq_ignore_ascii_case(customer)));
+        spellings.first().copied().filter(|_| !spellings.contains(&customer))
+    }
+
+    /// The part of `database` that stands in the place of `{tenant}`.
+    fn customer_in<'a>(&self, database: &'a str) -> Option<&'a str> {
+        let Self { prefix, suffix, is_open } = self;
+        let lower = database.to_ascii_lowercase();
+        let rest = lower.strip_prefix(prefix).filter(|_| !SHARED_DATABASES.contains(&lower.as_str()))?;
         let name = if *is_open { rest.split_once(suffix)?.0 } else { rest.strip_suffix(suffix)? };
-        Some((name.to_owned(), format!("{prefix}{name}{suffix}{}", if *is_open { "*" } else { "" })))
+        database.get(prefix.len()..prefix.len() + name.len())
     }
 }
 
@@ -54,7 +76,7 @@ mod tests {
     fn a_rule_gives_the_tenant_and_its_pattern() {
         for (rule, database, expected) in [
             ("t_{tenant}", "t_acme", Some(["acme", "t_acme"])),
-            ("t_{tenant}", "T_Acme_EU", Some(["acme_eu", "t_acme_eu"])),
+            ("t_{tenant}", "T_Acme_EU", Some(["acme_eu", "t_Acme_EU"])),
             ("t_{tenant}", "shop", None),
             ("{tenant}_db", "acme_db_db", Some(["acme_db", "acme_db_db"])),
             ("{tenant}_*", "acme_eu_2", Some(["acme", "acme_*"])),
@@ -63,6 +85,20 @@ mod tests {
         ] {
             let found = Rule::parse(rule).unwrap().tenant_of(database).map(<[String; 2]>::from);
             assert_eq!(found, expected.map(|parts| parts.map(str::to_owned)), "{rule} {database}");
+        }
+    }
+
+    #[test]
+    fn a_customer_keeps_the_spellings_that_its_tenant_has() {
+        let rule = Rule::parse("p{tenant}_*").unwrap();
+        for (database, known, expected) in [
+            ("pAcme_mail", &["pacme_shop"][..], Some("acme")),
+            ("pacme_mail", &["pAcme_"], Some("Acme")),
+            ("Pacme_Mail", &["pacme_shop"], None),
+            ("pAcme_chat", &["pacme_shop", "pAcme_mail"], None),
+            ("pAcme_mail", &["pglobex_shop", "other"], None),
+        ] {
+            assert_eq!(rule.other_spelling(database, known.iter().copied()), expected, "{database}");
         }
     }
 

@@ -1,5 +1,6 @@
 //! What a leader does for the databases of tenants: members may be unable to read them, and the log must be.
 
+use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{Command, DroppedState, Effects, LastChange, Section, command::Action};
 
@@ -40,7 +41,8 @@ pub fn seal(entry: &mut Command, state: &State, time_ms: i64) -> Result<(), Stor
 /// may be pending.
 ///
 /// # Errors
-/// `Locked`, unless the drop allows that or no member has a healthy copy; the disk fails.
+/// `Locked`, unless the drop allows that or no member has a healthy copy; `Document` if the drop is only for an empty
+/// database, and the database has a collection; the disk fails.
 pub fn complete(databases: &Databases, mut command: Command) -> Result<Command, StorageError> {
     let mut drop = match command.action.take() {
         Some(Action::DropDatabase(drop)) => drop,
@@ -52,6 +54,9 @@ pub fn complete(databases: &Databases, mut command: Command) -> Result<Command, 
         _ => unreachable!("no other command of a tenant's database stays one"),
     };
     let id = DatabaseId(drop.database_id);
+    if std::mem::take(&mut drop.only_if_empty) && !databases.state(id)?.collections()?.is_empty() {
+        return Err(DocumentError::illegal_operation("the database is not empty, so it stays").into());
+    }
     let slot = databases.map().get(id)?;
     // Otherwise its name could never be used again, as for a restore.
     let is_beyond_repair = slot.lock().is_some_and(|lock| lock.damage.stage() == Some(RepairStage::Failed));

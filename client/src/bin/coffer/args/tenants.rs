@@ -39,7 +39,8 @@ pub enum Tenant {
     Set {
         /// The tenant.
         name: String,
-        /// All its patterns. Databases that only the new ones match are converted, for good.
+        /// All its patterns. Databases that only the new ones match are converted, for good. Users that were created under
+        /// names that leave the tenant are dropped.
         #[arg(long, group = "change", value_name = "NAME", num_args = 1.., value_delimiter = ',')]
         databases: Vec<String>,
         /// The stored size from which inserts and updates are refused, such as 10GiB; `none` ends the quota.
@@ -98,6 +99,9 @@ pub enum Tenant {
     /// Restore all databases of a tenant to one moment, or bring back a removed tenant.
     Restore(RestoreTenant),
     /// Write all databases of a tenant, as of one moment, into an archive for `mongorestore --archive`. It is not encrypted.
+    ///
+    /// Load it with `mongorestore --archive=FILE --stopOnError --bypassDocumentValidation`. Without these options, mongorestore
+    /// skips documents that are older than a validator, and still ends with status 0.
     ///
     /// The format has no place for search indexes. Save their definitions with `coffer search-index list --output json`.
     Export {
@@ -169,7 +173,8 @@ pub enum Tenant {
     Remove {
         /// The tenant.
         name: String,
-        /// Drop its databases and destroy their keys, also if they are locked.
+        /// Drop its databases and destroy their keys, also if they are locked. Refused while backups are paused or failing,
+        /// unless its key is revoked.
         #[arg(long)]
         drop_databases: bool,
         /// Don't ask for confirmation.

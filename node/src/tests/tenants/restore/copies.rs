@@ -8,6 +8,7 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{PausePoint, propose_system};
 
 use super::{change_acme, large_documents, order, outcome, record, restore, run, start, try_restore};
+use crate::tests::tenants::names::leaving::{create_user, roles};
 use crate::tests::tenants::{count, insert, ship_log};
 use crate::tests::{ReplicaSet, TIMEOUT, until};
 
@@ -37,6 +38,7 @@ async fn no_copy_takes_or_keeps_the_name_of_a_later_customer() {
     client.tenants().set_rule("").await.unwrap();
     for suffix in ["2", "3"] {
         restore(&client, moment, suffix).await;
+        create_user(&client, &format!("t_acme{suffix}"), &[&format!("read@t_acme{suffix}")]).await;
     }
     client.database("t_acme3").drop().await.unwrap();
     until("the name of the dropped copy is free", || async { owner(&set, "t_acme3").is_none() }).await;
@@ -45,6 +47,9 @@ async fn no_copy_takes_or_keeps_the_name_of_a_later_customer() {
     insert(&client, "t_acme2", vec![doc! {}]).await;
     assert_eq!(owner(&set, "t_acme2").as_deref(), Some("acme2"));
     assert_eq!(record(&set, "acme").databases, ["t_acme"]);
+    for copy in ["t_acme2", "t_acme3"] {
+        assert_eq!(roles(&client, copy).await, None, "the user of {copy} has outlived the copy");
+    }
     set.stop().await;
 }
 
@@ -112,5 +117,39 @@ async fn a_failed_restore_leaves_neither_a_copy_nor_its_name() {
     assert_eq!(serving.engine.databases().id("t_acme~restored"), None);
     until("the name of the copy is free", || async { record(&set, "acme").databases == ["t_acme"] }).await;
     drop(serving);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_suffix_that_is_too_long_is_refused_with_the_length_that_fits() {
+    let (set, client) = start().await;
+    insert(&client, &format!("acme_{}", "x".repeat(55)), vec![doc! {}]).await;
+    let moment = ship_log(&client).await;
+    let failure = try_restore(&client, moment, "~restored").await.failure;
+    assert!(failure.contains("a suffix of up to 3 bytes"), "{failure}");
+    restore(&client, moment, "~re").await;
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_databases_that_a_restore_has_created_become_copies() {
+    let (set, client) = start().await;
+    for database in ["acme_mail", "acme_shop"] {
+        insert(&client, database, vec![doc! {}]).await;
+    }
+    let moment = ship_log(&client).await;
+    run(&client, "acme_shop_old", doc! { "create": "c" }).await;
+    run(&client, "acme_shop_old", doc! { "drop": "c" }).await;
+    let failure = try_restore(&client, moment, "_old").await.failure;
+    assert!(failure.contains("acme_shop_old exists"), "{failure}");
+
+    // The restore stops in the first database, and the copy of the second is dropped meanwhile.
+    set.pause_points.pause_at(&[PausePoint::RestorePieceStaged], 0);
+    let id = order(&client, moment, "~restored").await;
+    set.until_paused(async || false).await;
+    client.database("acme_shop~restored").drop().await.unwrap();
+    set.pause_points.resume();
+    let failure = outcome(&client, id).await.failure;
+    assert!(failure.contains("dropped during the restore"), "{failure}");
     set.stop().await;
 }

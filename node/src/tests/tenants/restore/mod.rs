@@ -4,6 +4,8 @@ mod copies;
 mod erasure;
 mod exports;
 mod indexes;
+mod leftovers;
+mod removal;
 mod switch;
 
 use bson::{Document, doc};
@@ -12,7 +14,9 @@ use coffer_client::tenants::{ChangeTenantRequest, RestoreTenantRequest, TenantRe
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::message;
 use coffer_proto::v1::restore_target::Target;
-use coffer_proto::v1::{BackupStore, RestoreJob, RestoreTarget, SetBackupsRequest, StartRestoreRequest};
+use coffer_proto::v1::{
+    BackupPolicy, BackupStore, RestoreJob, RestoreTarget, SetBackupsRequest, StartRestoreRequest,
+};
 use coffer_replica::{PausePoint, Span};
 
 use super::{eventually, set_rule, until_details};
@@ -40,6 +44,11 @@ async fn until_backed_up(client: &Client) {
         other => Err(other),
     })
     .await;
+}
+
+async fn set_paused(client: &Client, is_paused: bool) {
+    let policy = Some(BackupPolicy { paused: Some(is_paused), ..BackupPolicy::default() });
+    client.backups().set(SetBackupsRequest { policy, ..SetBackupsRequest::default() }).await.unwrap();
 }
 
 fn at(log_index: u64) -> RestoreTarget {

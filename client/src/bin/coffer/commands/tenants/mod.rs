@@ -239,7 +239,14 @@ async fn remove(cx: &mut Context, name: &str, drop_databases: bool, yes: bool) -
             .iter()
             .map(|until| format!("; its names are refused until {until}, so that no driver repeats a write")),
     );
-    let json =
-        json!({ "removed": name, "dropped_databases": removed.dropped_databases, "refused_until": until });
+    // Lacking the details is no failure of the removal.
+    let details = find(&cx.client.tenants(), name).await.unwrap_or_default();
+    if !removed.dropped_databases.is_empty() {
+        text = format!("{text}\n{}", show::way_back(&details, name));
+    }
+    let json = json!({
+        "removed": name, "dropped_databases": removed.dropped_databases, "refused_until": until,
+        "restorable_until": show::moment(details.restorable_until_ms),
+    });
     Ok(cx.output.print(text, &json)?)
 }

@@ -79,8 +79,9 @@ fn life_lines(details: &TenantDetails, name: &str) -> Vec<String> {
         )),
         None if details.removed_ms != 0 && details.released_ms == 0 => {
             lines.push(format!(
-                "it was removed at {}: `coffer tenant restore {name}` brings it back from the backups",
-                time(details.removed_ms)
+                "it was removed at {}: {}",
+                time(details.removed_ms),
+                way_back(details, name)
             ));
         }
         None => {}
@@ -112,6 +113,18 @@ fn life_lines(details: &TenantDetails, name: &str) -> Vec<String> {
         details.restore.as_ref().map(|restore| format!("restore {}: {}", restore.id, restore_text(restore))),
     );
     lines
+}
+
+/// Whether and how a removed tenant can be restored.
+pub(super) fn way_back(details: &TenantDetails, name: &str) -> String {
+    let Some(until) = moment(details.restorable_until_ms) else {
+        return format!(
+            "no backup is known to have its last state, so `coffer tenant restore {name}` may need an earlier moment, or be impossible"
+        );
+    };
+    let has_own_key = details.tenant.as_ref().is_some_and(|tenant| tenant.key != MANAGED_KEY);
+    let condition = if has_own_key { ", if its customer key works" } else { "" };
+    format!("until {until}, `coffer tenant restore {name}` brings it back from the backups{condition}")
 }
 
 fn waits_for(cleanup: &TenantCleanup) -> Vec<String> {
@@ -263,6 +276,7 @@ fn to_json(details: &TenantDetails) -> Value {
         "members": tenant.members.iter().map(member).collect::<Vec<_>>(),
         "managed": tenant.key == MANAGED_KEY, "suspended": details.is_suspended, "quota_bytes": quota(details),
         "link_replaces_key": details.link_replaces_key, "usage": usage_json(details), "released": moment(details.released_ms),
+        "restorable_until": moment(details.restorable_until_ms),
         "cleanup": details.cleanup.as_ref().map(|cleanup| cleanup_json(cleanup, cleanup_end_ms(details))),
         "restore": details.restore.as_ref().map(restore_json), "erasure": erasure,
     })
