@@ -14,6 +14,7 @@ use coffer_proto::v1::{BackupStore, KeyPlace, KeyPlaceKind, SetBackupsRequest};
 use super::backup_contents::open_store;
 use super::decryptor::{Place, all_places};
 use super::{ReplicaSet, eventually};
+use crate::config::MemberAddress;
 
 /// Sends the backups to the directory `name` in the test's folder, and waits until that store has a complete backup.
 pub(super) async fn set_store(set: &ReplicaSet, name: &str) {
@@ -70,7 +71,7 @@ pub(super) fn with_inherited_stores(set: &ReplicaSet, abandoned: &BTreeSet<Place
     all_places(set).into_iter().filter(is_inherited).chain(abandoned.iter().cloned()).collect()
 }
 
-/// Starts a member with the next free id, and makes it a voter. Returns its id.
+/// Starts a member with the next free id, makes it a voter, and adds it to the configuration. Returns its id.
 pub(super) async fn add_member(set: &mut ReplicaSet) -> u64 {
     let own = set.directories.keys().filter(|(cluster, _)| *cluster == set.cluster);
     let id = own.map(|(_, id)| id + 1).max().unwrap();
@@ -85,6 +86,7 @@ pub(super) async fn add_member(set: &mut ReplicaSet) -> u64 {
         if is_voter { Ok(()) } else { Err((added, promoted)) }
     })
     .await;
+    set.config.cluster.members.push(MemberAddress { id, address });
     id
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bson::{Document, doc};
-use coffer_client::{Client, FindOptions};
+use coffer_client::{Client, FindOptions, Isolation, Transaction};
 use futures::TryStreamExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -30,6 +30,18 @@ fn next_id() -> i64 {
 async fn insert(client: &Client, tenant: &str, id: i64) -> coffer_client::Result<()> {
     let database = client.database(&databases(tenant)[id as usize % 2]);
     database.collection("c").insert_one(doc! { "_id": id, "text": marker(tenant) }).await.map(drop)
+}
+
+/// Inserts a document in a transaction, which stays open. Returns the transaction and the document's `_id`.
+pub(super) async fn begin_insert(client: &Client, tenant: &str) -> (Transaction, i64) {
+    eventually(async || {
+        let id = next_id();
+        let transaction = client.begin_transaction(Isolation::Snapshot).await?;
+        let database = transaction.database(&databases(tenant)[0]);
+        database.collection("c").insert_one(doc! { "_id": id, "text": marker(tenant) }).await?;
+        Ok::<_, coffer_client::Error>((transaction, id))
+    })
+    .await
 }
 
 /// Inserts a document into each database of a tenant.

@@ -35,6 +35,9 @@ use self::steps::Step;
 /// The environment variable with the duration of [`random_lives_keep_all_promises`], in minutes.
 const MINUTES_VARIABLE: &str = "COFFER_TEST_MODEL_MINUTES";
 
+/// The seed of the short runs. Its steps reach the states in which the planted bugs show.
+const FIXED_SEED: u64 = 3;
+
 // A run draws from one of these lists, in which a repeated action is more likely. Short runs reach deep states only with few actions.
 const PLACES: &[Action] = &[
     SignUp,
@@ -100,9 +103,7 @@ async fn run_steps(seed: u64, actions: &[Action], count: usize) {
 }
 
 async fn run_fixed_seed(actions: &[Action], count: usize) {
-    for seed in seeds::several(1) {
-        run_steps(seed, actions, count).await;
-    }
+    run_steps(seeds::given().unwrap_or(FIXED_SEED), actions, count).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,7 +147,7 @@ async fn random_lives_keep_all_promises() {
 fn assert_found(bug: &str, test: &str, violation: &str) {
     let mut program = Command::new(std::env::current_exe().unwrap());
     // A short run with another seed need not meet the bug.
-    program.env_remove(seeds::SEED_VARIABLE).env_remove(seeds::RANDOM_VARIABLE);
+    program.env_remove(seeds::SEED_VARIABLE);
     let output = program.args([test, "--nocapture"]).env(planted::VARIABLE, bug).output().unwrap();
     let report = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && report.contains(violation), "{test} does not find {bug}:\n{report}");

@@ -161,7 +161,11 @@ impl Run {
                 self.model.tenant(name).data = restored;
             }
             Action::Remove => {
-                with_kill(&mut self.set, step.kill_after, remove(client, name)).await;
+                if step.kill_after.is_none() && self.model.tenant(name).is_serving() {
+                    self.remove_before_a_commit(name).await;
+                } else {
+                    with_kill(&mut self.set, step.kill_after, remove(client, name)).await;
+                }
                 self.model.tenant(name).presence = Presence::Removed { store: self.model.store };
             }
             Action::Return => {
@@ -238,6 +242,28 @@ impl Run {
         self.model.tenants.insert(name.to_owned(), Tenant { data, ..Tenant::default() });
         self.model.sign_ups += 1;
         self.model.add_moment(ship_log(&self.operator).await);
+    }
+
+    /// Removes a tenant, and commits a transaction with an earlier write when the leader has noted the tenant's last state.
+    async fn remove_before_a_commit(&mut self, name: &str) {
+        let (transaction, id) = data::begin_insert(&self.operator, name).await;
+        // The first change of the record refuses the tenant's requests, and the second notes the last state.
+        self.set.pause_points.pause_at(&[PausePoint::TenantRecordStored], 1);
+        let is_removed = AtomicBool::new(false);
+        let removal = async {
+            remove(&self.operator, name).await;
+            is_removed.store(true, Ordering::Relaxed);
+        };
+        let commit = async {
+            self.set.until_paused(async || is_removed.load(Ordering::Relaxed)).await;
+            let is_acknowledged = transaction.commit().await.is_ok();
+            self.set.pause_points.resume();
+            is_acknowledged
+        };
+        let ((), is_acknowledged) = tokio::join!(removal, commit);
+        let data = &mut self.model.tenant(name).data;
+        data.possible.insert(id);
+        data.acknowledged.extend(is_acknowledged.then_some(id));
     }
 
     async fn set_key(&mut self, step: &Step) {
