@@ -45,7 +45,8 @@ fn set_with_quick_elections() -> ReplicaSet {
 
 /// Retries `attempt` until it succeeds.
 pub(super) async fn eventually<T, E: Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + 2 * TIMEOUT;
+    // A leader that has sent a copy to a new member shreds its log only a minute later.
+    let deadline = Instant::now() + 5 * TIMEOUT;
     loop {
         match attempt().await {
             Ok(value) => return value,
