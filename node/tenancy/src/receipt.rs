@@ -102,7 +102,7 @@ fn statement(
     );
     let namesakes = Vec::from_iter(unerased_namesakes.iter().map(|id| {
         format!(
-            "Another tenant that has had this name, with the id {}. That tenant needs an erasure of its own.",
+            "Another tenant of the same name, with the id {}. That tenant needs an erasure of its own.",
             TenantId(*id)
         )
     }));
@@ -144,8 +144,10 @@ impl Parts {
         for SettledPlace { place_id, at_ms, is_attested } in &cleanup.settled {
             // The place can be missing, because a full ledger evicts its oldest attested places.
             let place = ledger.place(place_id);
-            let what =
-                place.map_or_else(|| "Its keys in a former place".to_owned(), |place| what(place, ledger));
+            let what = place.map_or_else(
+                || "Its keys in a former place".to_owned(),
+                |place| what(place, *is_attested, ledger),
+            );
             let mut part = json!({ "what": what, "place": place_id, "at": time_text(*at_ms) });
             if *is_attested {
                 let attestation = place.and_then(|place| attestation_at(place, *at_ms)).unwrap_or_default();
@@ -159,7 +161,7 @@ impl Parts {
         }
         for place in pending_places(tenant, ledger) {
             let why = why_pending(place, &cleanup);
-            self.pending.push(json!({ "what": what(place, ledger), "place": place.id, "why": why }));
+            self.pending.push(json!({ "what": what(place, false, ledger), "place": place.id, "why": why }));
         }
     }
 }
@@ -171,14 +173,15 @@ fn attestation_at(place: &PlaceRecord, at_ms: i64) -> Option<Attestation> {
 }
 
 /// Names a place for the tenant, who must not learn the operator's addresses or buckets.
-fn what(place: &PlaceRecord, ledger: &Ledger) -> String {
+fn what(place: &PlaceRecord, is_attested: bool, ledger: &Ledger) -> String {
     let member = format!("Its keys in the files and the log of member {}", place.member_id);
     let predecessor =
         ledger.is_of_predecessor(place).then(|| format!("the earlier replica set {}", place.replica_set));
     match (place.kind(), predecessor) {
         (KeyPlaceKind::Member, None) => member,
         (KeyPlaceKind::Member, Some(predecessor)) => format!("{member} of {predecessor}"),
-        (KeyPlaceKind::Store, None) if is_in_use(place) => {
+        // An attestation is about the store's former backups, also if the store is in use again.
+        (KeyPlaceKind::Store, None) if is_in_use(place) && !is_attested => {
             "Its keys in the backups of this replica set".to_owned()
         }
         (KeyPlaceKind::Store, None) => {
