@@ -7,7 +7,8 @@
 # If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too;
 # likewise views, time series, and text, geospatial and wildcard indexes, a custom role with what a dump brings, and a
 # tenant whose key has two versions, with a converted database. If it can erase tenants, it gets an erased one, and one with a
-# managed key. If it has search, it gets both kinds of search index, with the answers of searches.
+# managed key. If it has search, it gets both kinds of search index, with the answers of searches. If it has a ledger of
+# places, it gets an attested former store, and a user's customData.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -29,8 +30,15 @@ start() {
     coffer --timeout 30s db list >/dev/null
 }
 start
-mkdir "$work/store"
+has_ledger() { coffer tenant attest --help >/dev/null 2>&1; }
+mkdir "$work/store" "$work/former-store"
+! has_ledger || coffer backup set --to "$work/former-store"
 coffer backup set --to "$work/store"
+if has_ledger; then
+    coffer backup forget "$work/former-store" --yes
+    place=$(coffer --output json tenant places | jq -r '.places[] | select(.left).id')
+    coffer tenant attest "$place" --by Operations --statement deleted --yes
+fi
 
 coffer insert shop.types '[
     {"_id": 1, "double": 1.5, "nan": {"$numberDouble": "NaN"}, "minus_zero": {"$numberDouble": "-0.0"}, "text": "žluťoučký 🐎", "document": {"b": 1, "a": [1, [2]]}},
@@ -95,6 +103,7 @@ if coffer run-command shop '{"createRole": "clerk", "roles": ["dbAdmin"], "authe
     "privileges": [{"resource": {"db": "shop", "collection": "orders"}, "actions": ["find"]}]}'; then
     collections+=(shop.restored)
     COFFER_NEW_PASSWORD=released coffer user create ada clerk@shop
+    ! has_ledger || coffer run-command admin '{"updateUser": "ada", "customData": {"desk": 7}}'
     coffer run-command admin '{"applyOps": [{"op": "c", "ns": "shop.$cmd", "ui": {"$uuid": "c8edabc3-f738-4ca3-b68d-ab92a91478a3"}, "o": {"create": "restored"}},
         {"op": "i", "ns": "shop.system.buckets.readings", "o": {"_id": 1, "control": {}, "data": {"made": {"0": {"$date": "2026-12-28T00:00:00Z"}}}}},
         {"op": "d", "ns": "shop.system.buckets.readings", "o": {"_id": 1}}]}'

@@ -115,7 +115,9 @@ async fn an_operator_attests_a_removed_member_and_the_receipt_says_so() -> anyho
         let refused = attest(&[id(true), wrong]).await?;
         assert!(refused.status != 0 && refused.stderr.contains(advice), "{refused:?}");
     }
-    assert!(run(&cluster, &["tenant", "show", "acme"]).await?.contains(&format!("{} is pending", id(true))));
+    until_details(&cluster, "acme", |details| details.cleanup.is_some()).await?;
+    let shown = run(&cluster, &["tenant", "show", "acme"]).await?;
+    assert!(shown.contains(&format!("{} is pending", id(true))), "{shown}");
     attest(&[id(true)]).await?.succeeded()?;
     until_details(&cluster, "acme", is_erased).await?;
 
