@@ -46,7 +46,7 @@ const OUTGOING_APPENDS: usize = 2;
 const BACKOFF_MS: [u64; 4] = [50, 100, 200, 400];
 
 /// openraft's client for one peer. All clients for the same peer and purpose share one connection, except for
-/// streams of log entries: see [`Peer::redialling`].
+/// streams of log entries: see `Peer::redialling`.
 pub struct Peer {
     /// The local member, which makes the calls.
     pub(super) member: Arc<Member>,
