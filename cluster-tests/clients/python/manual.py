@@ -160,7 +160,9 @@ def back_up(terminal, key):
 def tenant_life(terminal):
     page = "tenant-lifecycle.md"
     terminal.type(f"export COFFER_NEW_PASSWORD='{PASSWORD}'")
-    terminal.type("KEY=$(coffer dev-kms --dir kms create --region eu-central-1); coffer backup now")
+    terminal.type("KEY=$(coffer dev-kms --dir kms create --region eu-central-1)")
+    # The command is refused while the backup that the earlier pages have caused is running.
+    terminal.type("until coffer backup now; do sleep 0.2; done")
     for section in ("Signing up", "A login for one tenant", "Usage, quotas and suspension"):
         terminal.follow(page, section)
     terminal.examples["2026-12-24T18:00:00Z"] = terminal.type("date -u +%FT%T.%3NZ")

@@ -48,12 +48,6 @@ async fn a_new_member_that_cannot_use_the_customer_key_is_refused() -> anyhow::R
         })?;
         cluster.certify(id).await?;
         cluster.member_mut(id).start()?;
-        if !is_encrypted {
-            // This member follows the encryption of the replica set, whose key its key service lacks.
-            cluster.member(id).wait_state(MemberState::Sealed, SOON).await?;
-            cluster.member_mut(id).kill();
-            continue;
-        }
         let address = cluster.member(id).address();
         cluster.member(id).wait_state(MemberState::Serving, SOON).await?;
         let refused =
