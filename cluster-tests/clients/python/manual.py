@@ -146,7 +146,8 @@ def back_up(terminal, key):
 
     first = shown("backup list")["backups"]
     terminal.type('coffer kms set-cmk "$(coffer dev-kms --dir kms create --region eu-central-1)"')
-    terminal.type("coffer backup now")
+    # The new key starts a backup by itself, during which the command is refused.
+    terminal.type("until coffer backup now; do sleep 0.2; done")
     terminal.examples["--from ARN"] = f"--from {key}"
     terminal.follow("backups.md", "Which backup needs which key")
 
