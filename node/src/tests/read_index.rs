@@ -35,8 +35,20 @@ async fn count(member: &TestMember) -> Result<u64, Status> {
 async fn a_read_needs_one_followers_stored_vote_and_no_heartbeat() {
     let set = ReplicaSet::start().await;
     let [leader, follower, _] = quiet(&set).await;
-    follower.raft().shutdown().await.unwrap();
-    until("a read", || async { count(leader).await.is_ok_and(|count| count == 1) }).await;
+    // Raft's task is held, so the follower answers no heartbeat. A shutdown of Raft would end the whole member.
+    let (held, is_held) = tokio::sync::oneshot::channel();
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let raft = follower.raft();
+    let hold = raft.with_raft_state(move |_| {
+        held.send(()).unwrap();
+        tokio::task::block_in_place(|| released.recv().unwrap_err());
+    });
+    let read = async {
+        is_held.await.unwrap();
+        until("a read", || async { count(leader).await.is_ok_and(|count| count == 1) }).await;
+        drop(release);
+    };
+    tokio::join!(hold, read).0.unwrap();
     follower.kill();
     assert_eq!(count(leader).await.unwrap_err().code(), Code::Unavailable);
     set.stop().await;
