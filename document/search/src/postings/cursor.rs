@@ -2,14 +2,14 @@
 
 use std::{collections::VecDeque, ops::Range};
 
-use super::{Head, Postings};
+use super::{Head, Postings, Skips};
 use crate::{Number, Step, Store, error::Result, keys};
 
 /// The position of a cursor after its last posting.
 pub const END: Number = Number::MAX;
 
 /// The most blocks that are read at once. Beginning a scan takes as long as reading about ten.
-const MAX_BATCH: usize = 32;
+const MAX_BATCH: usize = 64;
 
 /// A position in a posting list.
 pub struct Cursor<'s> {
@@ -26,6 +26,7 @@ pub struct Cursor<'s> {
     batch: usize,
     block: Vec<u8>,
     block_end: Number,
+    skips: Skips,
     /// Where the payload of the current posting is in the block. The next posting follows it.
     payload: Range<usize>,
     number: Number,
@@ -50,6 +51,7 @@ impl<'s> Cursor<'s> {
             batch: 8,
             block: Vec::new(),
             block_end: 0,
+            skips: Skips::default(),
             payload: 0..0,
             number: 0,
         }
@@ -63,7 +65,9 @@ impl<'s> Cursor<'s> {
                 self.next_block(target)?;
                 continue;
             }
-            let mut postings = Postings { rest: &self.block[self.payload.end..], number: self.number };
+            let skip = self.skips.pass(&self.block, target).filter(|(number, _)| *number > self.number);
+            let (number, start) = skip.unwrap_or((self.number, self.payload.end));
+            let mut postings = Postings { rest: &self.block[start..], number };
             let length = loop {
                 let (number, payload) = postings.read()?;
                 if number >= target || postings.rest.is_empty() {
@@ -102,6 +106,8 @@ impl<'s> Cursor<'s> {
             Some((end, block)) => {
                 self.number = 0;
                 self.block_end = end;
+                self.skips = Skips::of_block(&block)?;
+                self.payload = self.skips.postings_start()..self.skips.postings_start();
                 self.block = block;
             }
             None => self.number = END,

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! head       length, the highest number that belongs in a block, postings
-//! block      postings
+//! block      in a column, a table of skips; postings
 //! posting    its distance from the number before it, the length of its payload, the payload
 //! ```
 //!
@@ -13,10 +13,12 @@
 
 mod cursor;
 mod merge;
+mod skips;
 mod write;
 
 use std::ops::Range;
 
+use self::skips::Skips;
 pub use self::{
     cursor::{Cursor, END},
     merge::Merge,
@@ -52,7 +54,7 @@ impl<'a> Head<'a> {
         take: &mut dyn FnMut(Number, &[u8]),
     ) -> Result<()> {
         let mut read = |bytes: &[u8]| {
-            Postings::new(bytes)
+            Postings::new(bytes)?
                 .try_for_each(|posting| posting.map(|(number, payload)| take(number, payload)))
         };
         if self.blocks_end > 0 {
@@ -72,8 +74,8 @@ pub struct Postings<'a> {
 }
 
 impl<'a> Postings<'a> {
-    pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, number: 0 }
+    pub fn new(bytes: &'a [u8]) -> Result<Self> {
+        Ok(Self { rest: &bytes[Skips::of_block(bytes)?.postings_start()..], number: 0 })
     }
 
     #[inline]

@@ -1,6 +1,6 @@
 //! Changes a posting list.
 
-use super::{Head, Postings};
+use super::{Head, Postings, Skips};
 use crate::{
     KeyChanges, Number, Store,
     codec::{varints, write_varint},
@@ -44,8 +44,8 @@ pub fn change_list(
         let end = keys::number_of(&key)?;
         let own = older.split_off(..older.partition_point(|(number, _)| *number <= end)).unwrap_or_default();
         let postings = merge(&block, own, &mut length)?;
-        let rest = write_blocks(list, &postings, (block_bytes, 2 * block_bytes), out);
-        out.push((key, (!rest.is_empty()).then(|| encode(Vec::new(), rest))));
+        let rest = write_blocks((list, is_column), &postings, (block_bytes, 2 * block_bytes), out);
+        out.push((key, (!rest.is_empty()).then(|| encode_block(rest, is_column))));
     }
     let last_block;
     let mut postings = merge(head.postings, newer, &mut length)?;
@@ -60,21 +60,21 @@ pub fn change_list(
             out.push((key, None));
         }
     }
-    let mut rest = write_blocks(list, &postings, (block_bytes, block_bytes), out);
+    let mut rest = write_blocks((list, is_column), &postings, (block_bytes, block_bytes), out);
     if let Some((last, _)) = rest.last().filter(|_| size_of_all(rest) > HEAD_BYTES) {
-        out.push((keys::numbered(&keys::blocks_of(list), *last), Some(encode(Vec::new(), rest))));
+        out.push((keys::numbered(&keys::blocks_of(list), *last), Some(encode_block(rest, is_column))));
         rest = &[];
     }
     if let Some((last, _)) = postings[..postings.len() - rest.len()].last() {
         blocks_end = *last;
     }
-    out.push((head_key, (length > 0).then(|| encode(varints(&[length, blocks_end]), rest))));
+    out.push((head_key, (length > 0).then(|| encode(varints(&[length, blocks_end]), rest, |_, _| {}))));
     Ok(())
 }
 
 /// The `stored` postings after the `changes`, which also change the `length` of their list.
 fn merge<'a>(stored: &'a [u8], changes: &'a [PostingChange], length: &mut u64) -> Result<Vec<Posting<'a>>> {
-    let mut stored = Postings::new(stored).collect::<Result<Vec<_>>>()?.into_iter().peekable();
+    let mut stored = Postings::new(stored)?.collect::<Result<Vec<_>>>()?.into_iter().peekable();
     let before = stored.len();
     let mut merged = Vec::with_capacity(before + changes.len());
     for (number, payload) in changes {
@@ -89,7 +89,7 @@ fn merge<'a>(stored: &'a [u8], changes: &'a [PostingChange], length: &mut u64) -
 
 /// Writes blocks of `block_bytes` with the first `postings` while more than `kept_bytes` are left. Returns the rest, which is not empty unless all is.
 fn write_blocks<'p, 'a>(
-    list: &[u8],
+    (list, is_column): (&[u8], bool),
     mut postings: &'p [Posting<'a>],
     (block_bytes, kept_bytes): (usize, usize),
     out: &mut KeyChanges,
@@ -105,7 +105,7 @@ fn write_blocks<'p, 'a>(
         let (block, rest) = postings.split_at(count);
         out.push((
             keys::numbered(&keys::blocks_of(list), block[count - 1].0),
-            Some(encode(Vec::new(), block)),
+            Some(encode_block(block, is_column)),
         ));
         left -= size_of_all(block);
         postings = rest;
@@ -122,13 +122,25 @@ fn size_of_all(postings: &[Posting<'_>]) -> usize {
     postings.iter().map(size_of_one).sum()
 }
 
-fn encode(mut out: Vec<u8>, postings: &[Posting<'_>]) -> Vec<u8> {
+/// Sorts and facets read few postings of most blocks of a column, so those blocks get skips.
+fn encode_block(postings: &[Posting<'_>], is_column: bool) -> Vec<u8> {
+    if !is_column {
+        return encode(Vec::new(), postings, |_, _| {});
+    }
+    let mut ends = Vec::with_capacity(postings.len());
+    let encoded = encode(Vec::new(), postings, |number, end| ends.push((number, end)));
+    [Skips::encode(&ends), encoded].concat()
+}
+
+/// Appends `postings` to `out`. `note` gets the number of each posting, and the offset of its end.
+fn encode(mut out: Vec<u8>, postings: &[Posting<'_>], mut note: impl FnMut(Number, usize)) -> Vec<u8> {
     out.reserve(size_of_all(postings));
     let mut last = 0;
     for (number, payload) in postings {
         write_varint(&mut out, number - std::mem::replace(&mut last, *number));
         write_varint(&mut out, payload.len() as u64);
         out.extend_from_slice(payload);
+        note(*number, out.len());
     }
     out
 }

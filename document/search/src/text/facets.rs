@@ -38,6 +38,8 @@ pub struct Tally<'s> {
     strings: AHashMap<Vec<u8>, i64>,
     /// The last count is that of the default bucket.
     ranges: Vec<i64>,
+    /// The [`start_of`] each boundary.
+    boundary_starts: Vec<u64>,
 }
 
 impl Facet {
@@ -92,6 +94,15 @@ fn boundaries(options: &Options<'_>, is_of_dates: bool) -> Parsed<Vec<(Vec<u8>, 
         .ok_or_else(|| options.wrong("boundaries", &format!("from 2 to {MAX_BUCKETS} ascending {kind}")))
 }
 
+/// The first eight bytes of a term, padded with zeros. A term with a lower start is the lower term.
+#[inline]
+fn start_of(term: &[u8]) -> u64 {
+    u64::from_be_bytes(match term.first_chunk() {
+        Some(bytes) => *bytes,
+        None => std::array::from_fn(|place| term.get(place).copied().unwrap_or(0)),
+    })
+}
+
 impl<'s> Tally<'s> {
     pub fn new(store: &'s dyn Store, definition: &Definition, facet: &'s Facet) -> Result<Self> {
         let (types, type_name, ranges): (&[_], _, _) = match &facet.buckets {
@@ -111,7 +122,18 @@ impl<'s> Tally<'s> {
             return Err(super::plan::not_indexed(&facet.path, type_name).into());
         }
         let column = Column::open(store, definition, ROOT, &facet.path, Role::Present)?;
-        Ok(Self { facet, column, has_facet_strings, strings: AHashMap::new(), ranges: vec![0; ranges] })
+        let boundary_starts = match &facet.buckets {
+            Buckets::Strings(_) => Vec::new(),
+            Buckets::Ranges { boundaries, .. } => boundaries.iter().map(|(term, _)| start_of(term)).collect(),
+        };
+        Ok(Self {
+            facet,
+            column,
+            has_facet_strings,
+            strings: AHashMap::new(),
+            ranges: vec![0; ranges],
+            boundary_starts,
+        })
     }
 
     /// Counts a match once in each bucket in which it has a value. The numbers of the matches must ascend.
@@ -132,7 +154,13 @@ impl<'s> Tally<'s> {
         let mut last = None;
         // The values ascend, so those of one bucket follow each other.
         for value in values.filter(|value| value.first() == boundaries[0].0.first()) {
-            let bucket = boundaries.partition_point(|(boundary, _)| **boundary <= *value).checked_sub(1);
+            // Comparing integers is several times quicker than comparing terms, and nearly always decides.
+            let start = start_of(value);
+            let mut reached = self.boundary_starts.partition_point(|boundary| *boundary < start);
+            if self.boundary_starts.get(reached) == Some(&start) {
+                reached = boundaries.partition_point(|(boundary, _)| **boundary <= *value);
+            }
+            let bucket = reached.checked_sub(1);
             match bucket.filter(|bucket| *bucket != default) {
                 Some(bucket) => self.ranges[bucket] += i64::from(last.replace(bucket) != Some(bucket)),
                 None => has_default = true,
