@@ -115,9 +115,12 @@ pub async fn edit(
 /// # Errors
 /// The record has changed, or this member doesn't lead.
 pub async fn delete(serving: &Serving, name: &str, revision: u64) -> Result<(), ServiceError> {
+    Ok(remove(serving, name, revision).await?)
+}
+
+async fn remove(serving: &Serving, name: &str, revision: u64) -> Result<(), PutError> {
     let kind = SystemKind::Tenant.number();
-    let expect = Expect::Revision(revision);
-    Ok(system_records::remove(&serving.raft, kind, name, expect, RAFT_LIMIT).await.map(drop)?)
+    system_records::remove(&serving.raft, kind, name, Expect::Revision(revision), RAFT_LIMIT).await.map(drop)
 }
 
 /// Renames the record of a released tenant, so that a new tenant can take the original name. Starts over if the tenant's erasure
@@ -131,12 +134,9 @@ pub(super) async fn move_aside(serving: &Serving, released: &TenantRecord) -> Re
         };
         let moved = TenantRecord { name: TenantRecords::former_name(now), ..now.clone() };
         put(serving, &moved, Expect::Anything).await?;
-        let kind = SystemKind::Tenant.number();
-        match system_records::remove(&serving.raft, kind, &now.name, Expect::Revision(*revision), RAFT_LIMIT)
-            .await
-        {
+        match remove(serving, &now.name, *revision).await {
             Err(PutError::Conflict { .. }) => {}
-            removed => return Ok(removed.map(drop)?),
+            removed => return Ok(removed?),
         }
     }
     Err(PutError::Conflict { present: 0 }.into())

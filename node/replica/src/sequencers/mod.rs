@@ -233,9 +233,9 @@ impl Sequencers {
         &self,
         consumer: Consumer,
         work: impl FnOnce() -> T,
-    ) -> (T, Option<Portion>) {
+    ) -> (T, Portion) {
         let thread = self.evaluations.take(consumer, 1).await;
-        (blocking(|| self.engine.databases().memory().hold(0).measure(Mode::Count, work)), Some(thread))
+        (blocking(|| self.engine.databases().memory().hold(0).measure(Mode::Count, work)), thread)
     }
 
     /// Runs a part of a transaction's statement on a thread that may block, within the memory limit and the deadline of
@@ -339,7 +339,11 @@ impl Task {
             }
             let shared = self.shared.clone();
             let (steps, thread) = match self.waiting.front().filter(|_| !self.is_short()) {
-                Some(first) => shared.evaluate_and_keep_thread(first.consumer, || self.evaluate(true)).await,
+                Some(first) => {
+                    let (steps, thread) =
+                        shared.evaluate_and_keep_thread(first.consumer, || self.evaluate(true)).await;
+                    (steps, Some(thread))
+                }
                 None => (self.evaluate(false), None),
             };
             let last_large =
