@@ -18,6 +18,10 @@ const BLOCK_WEIGHT: usize = 336;
 /// The weight of each dimension of a vector that is replaced or removed.
 const DIMENSION_WEIGHT: usize = 40;
 
+/// The weight of placing a vector in its partitions: for each dimension, and besides those.
+const PLACED_DIMENSION_WEIGHT: usize = 8;
+const PLACED_WEIGHT: usize = 1500;
+
 /// What the change of one document changes in one index.
 #[derive(Default)]
 pub struct Difference {
@@ -61,11 +65,15 @@ impl Difference {
             .iter()
             .map(|(list, _, payload)| each + list.len() + payload.as_ref().map_or(0, Vec::len));
         let dimensions = old.vectors.keys().map(|place| definition.vectors[usize::from(*place)].dimensions);
+        let placed = new.vectors.keys().map(|place| &definition.vectors[usize::from(*place)]);
+        let placed = placed
+            .filter(|field| field.partition_sizes.is_some())
+            .map(|field| PLACED_WEIGHT + PLACED_DIMENSION_WEIGHT * field.dimensions);
         let signed = |lengths: Vec<(Vec<u8>, u32)>, sign: i64| {
             lengths.into_iter().map(move |(field, words)| (field, sign, sign * i64::from(words)))
         };
         Ok(Self {
-            weight: bytes.sum::<usize>() + DIMENSION_WEIGHT * dimensions.sum::<usize>(),
+            weight: bytes.chain(placed).sum::<usize>() + DIMENSION_WEIGHT * dimensions.sum::<usize>(),
             terms,
             postings,
             lengths: signed(old.lengths, -1).chain(signed(new.lengths, 1)).collect(),

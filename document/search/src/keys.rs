@@ -10,9 +10,15 @@
 //! 'v' space number                     a vector
 //! 'c' space number                     a block of codes, with vectors up to this number
 //! 't' space                            where the blocks of codes end, and how many vectors follow them
+//! 'u' space                            how far the vectors are placed in partitions
+//! 'p' space id                         the block of a partition
+//! 'q' space id                         the patch of a partition
+//! 'g' space id                         a table of centres; the table 0 has the centres of the other tables
+//! 'w' space copy                       the id of the partition that has a copy of a vector's code
 //!
 //! field = [0xff scope] path 0x00 role variant 0x00
 //! scope = the place of a field of the type embeddedDocuments in the definition, from 1 on (1)
+//! copy  = twice the number for the code in the home of the vector, and one more for the other code
 //! space = the place of the vector field in the definition (1), the type of its elements (1)
 //! ```
 
@@ -30,6 +36,11 @@ pub const BLOCKS: u8 = b'b';
 pub const VECTORS: u8 = b'v';
 pub const CODES: u8 = b'c';
 pub const TAILS: u8 = b't';
+pub const PLACEMENTS: u8 = b'u';
+pub const PARTITIONS: u8 = b'p';
+pub const PATCHES: u8 = b'q';
+pub const CENTRES: u8 = b'g';
+pub const HOMES: u8 = b'w';
 
 /// What the terms of a field stand for.
 #[derive(Clone, Copy, PartialEq, Eq)]

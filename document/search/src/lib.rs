@@ -60,7 +60,8 @@ pub use verify::Verifier;
 pub enum Format {
     /// That of release 0.3.0.
     First = 1,
-    /// Text indexes have columns, Lucene's stemmers, fewer terms for `autocomplete`, and more types of fields. Vector indexes are the same.
+    /// Text indexes have columns, Lucene's stemmers, fewer terms for `autocomplete`, and more types of fields. Large vector indexes have
+    /// partitions.
     Second = 2,
 }
 

@@ -42,7 +42,7 @@ impl Eq for Hit {}
 /// The store fails, or the index is damaged.
 pub fn record_key(store: &dyn Store, hit: Hit) -> Result<Vec<u8>> {
     let key = keys::numbered(&[keys::RECORD_KEYS], hit.number);
-    store.get(&key)?.ok_or(SearchError::Damaged("an entry has no document"))
+    store.get_often(&key)?.ok_or(SearchError::Damaged("an entry has no document"))
 }
 
 /// The best of the hits that it has been offered.
@@ -78,5 +78,46 @@ impl Best {
     /// The best first.
     pub fn into_sorted(self) -> Vec<Hit> {
         self.hits.into_sorted_vec()
+    }
+}
+
+/// The best of the hits that it has been offered, for many more offers than places. It collects hits, and drops the worse half when full.
+pub(crate) struct Shortlist {
+    hits: Vec<Hit>,
+    capacity: usize,
+    threshold: f32,
+}
+
+impl Shortlist {
+    pub fn new(capacity: usize) -> Self {
+        Self { hits: Vec::new(), capacity, threshold: f32::NEG_INFINITY }
+    }
+
+    /// No hit with a lower score is among the best.
+    #[inline]
+    pub fn threshold(&self) -> f32 {
+        self.threshold
+    }
+
+    #[inline]
+    pub fn offer(&mut self, hit: Hit) {
+        if hit.score < self.threshold {
+            return;
+        }
+        self.hits.push(hit);
+        if self.hits.len() >= 2 * self.capacity {
+            self.threshold = self.hits.select_nth_unstable(self.capacity - 1).1.score;
+            self.hits.truncate(self.capacity);
+        }
+    }
+
+    /// The best `count` so far, which must not exceed the capacity, with the best first.
+    pub fn first(&mut self, count: usize) -> &[Hit] {
+        if count < self.hits.len() {
+            self.hits.select_nth_unstable(count);
+        }
+        let count = count.min(self.hits.len());
+        self.hits[..count].sort_unstable();
+        &self.hits[..count]
     }
 }

@@ -148,8 +148,9 @@ impl Update {
             let is_column = definition.has_columns() && keys::is_column(&list);
             change_list(store, (&list, is_column), &changes, &mut self.out)?;
         }
+        let (_, totals) = self.totals.unwrap_or_default();
         for (space, changes) in self.vectors {
-            change_vectors(store, space.field(definition)?, space, changes, &mut self.out)?;
+            change_vectors(store, space.field(definition)?, space, (changes, totals), &mut self.out)?;
         }
         Ok(self.out)
     }

@@ -15,7 +15,7 @@ use crate::{
     error::{Result, SearchError},
     keys,
     postings::Head,
-    vector::{Block, Space, Tail},
+    vector::{Block, PartitionVerifier, Space, Tail},
 };
 
 /// Compares an index with its documents.
@@ -66,7 +66,7 @@ impl<'a> Verifier<'a> {
             self.count_field(field, FieldTotals { documents: 1, words: (*length).into() }, 1);
         }
         for (place, vector) in &entries.vectors {
-            let key = keys::numbered(&Space::of(*place, vector).prefix(keys::VECTORS), number);
+            let key = Space::of(*place, vector).key(keys::VECTORS, number);
             self.count(keys::VECTORS, (&key[..], &vector.bytes[..]), 1);
         }
         Ok(())
@@ -96,6 +96,10 @@ impl<'a> Verifier<'a> {
             (keys::VECTORS, "its vectors differ from those of the documents"),
             (keys::CODES, "its blocks have other vectors than it has"),
             (keys::TAILS, "its count of the newest vectors is wrong"),
+            (keys::HOMES, "its partitions have other vectors than it has placed"),
+            (keys::PARTITIONS, "a vector is in another partition than it notes"),
+            (keys::CENTRES, "its centres are not those of its partitions"),
+            (keys::PLACEMENTS, "its count of partitions is wrong"),
         ];
         match problems.into_iter().find(|(kind, _)| self.balances[usize::from(*kind)] != 0) {
             Some((_, problem)) => Err(SearchError::Damaged(problem)),
@@ -127,6 +131,7 @@ impl<'a> Verifier<'a> {
             }
             keys::VECTORS => {
                 self.count(keys::VECTORS, (key, value), -1);
+                self.take_key_of_partitions(key, value)?;
                 let space = Space::of_key(key)?;
                 match keys::number_of(key)? <= Tail::read(store, space)?.blocks_end {
                     true => self.count(keys::CODES, key, 1),
@@ -142,16 +147,30 @@ impl<'a> Verifier<'a> {
                 );
             }
             keys::CODES => self.take_codes(Space::of_key(key)?, keys::number_of(key)?, value)?,
-            _ => {}
+            keys::PLACEMENTS | keys::PARTITIONS | keys::PATCHES | keys::CENTRES | keys::HOMES => {
+                self.take_key_of_partitions(key, value)?;
+            }
+            // The totals are compared at the end, and the blocks of a list with its head.
+            keys::BLOCKS => {}
+            _ if key == keys::TOTALS => {}
+            _ => return Err(SearchError::Damaged("it has an unknown key")),
         }
         Ok(())
+    }
+
+    fn take_key_of_partitions(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        let Self { store, definition, .. } = *self;
+        PartitionVerifier::new(store, definition, key, &mut |kind, statement, times| {
+            self.count(kind, statement, times)
+        })?
+        .take_key(key, value)
     }
 
     fn take_codes(&mut self, space: Space, end: Number, block: &[u8]) -> Result<()> {
         let field = space.field(self.definition)?;
         let block = Block::decode(block, field)?;
         for code in block.codes() {
-            let key = keys::numbered(&space.prefix(keys::VECTORS), code.number);
+            let key = space.key(keys::VECTORS, code.number);
             self.count(keys::CODES, &key[..], -1);
             let expected = self
                 .store

@@ -123,6 +123,24 @@ pub enum Bug {
     SearchFiltersAfterLimit,
     /// `document/search/src/vector/block.rs`: codes are taken around zero instead of the mean of their block.
     SearchOmitsMean,
+    /// `document/search/src/vector/partitions/write.rs`: an update leaves one of the two old codes in its partition.
+    SearchKeepsOldCopy,
+    /// `document/search/src/vector/partitions/write.rs`: a split doesn't note which codes it has moved.
+    SearchSplitForgetsHomes,
+    /// `document/search/src/vector/partitions/write.rs`: partitions stay, however few codes they have.
+    SearchNeverMerges,
+    /// `document/search/src/vector/partitions/bisection.rs`: a split of equal vectors leaves one half nearly empty.
+    SearchSplitsUnevenly,
+    /// `document/search/src/vector/partitions/search.rs`: a search doesn't read the patches of partitions.
+    SearchSkipsPatches,
+    /// `document/search/src/vector/partitions/search.rs`: a search reads a fixed number of partitions.
+    SearchReadsFixedPartitions,
+    /// `document/search/src/vector/partitions/search.rs`: candidates that fail the filter count when a search decides to stop.
+    SearchFiltersAfterStop,
+    /// `document/search/src/vector/scan.rs`: the blocks of vectors that are in no partition yet are not searched.
+    SearchSkipsUnplaced,
+    /// `document/search/src/vector/scan.rs`: a second scan scores the candidates of the first again, and returns them twice.
+    SearchScoresTwice,
     /// `document/search/src/text/scorer.rs`: a word claims a lower bound on its scores than it has.
     SearchBoundTooLow,
     /// `storage/src/engine/evaluate/search_changes.rs`: a write enters a document that the build has yet to reach.
@@ -188,6 +206,15 @@ const NAMES: &[(&str, Bug)] = &[
     ("search-skips-tail", Bug::SearchSkipsTail),
     ("search-filters-after-limit", Bug::SearchFiltersAfterLimit),
     ("search-omits-mean", Bug::SearchOmitsMean),
+    ("search-keeps-old-copy", Bug::SearchKeepsOldCopy),
+    ("search-split-forgets-homes", Bug::SearchSplitForgetsHomes),
+    ("search-never-merges", Bug::SearchNeverMerges),
+    ("search-splits-unevenly", Bug::SearchSplitsUnevenly),
+    ("search-skips-patches", Bug::SearchSkipsPatches),
+    ("search-reads-fixed-partitions", Bug::SearchReadsFixedPartitions),
+    ("search-filters-after-stop", Bug::SearchFiltersAfterStop),
+    ("search-skips-unplaced", Bug::SearchSkipsUnplaced),
+    ("search-scores-twice", Bug::SearchScoresTwice),
     ("search-bound-too-low", Bug::SearchBoundTooLow),
     ("search-build-counts-twice", Bug::SearchBuildCountsTwice),
     ("search-counts-refused", Bug::SearchCountsRefused),

@@ -19,7 +19,7 @@ use quick_cache::{Weighter, unsync::Cache};
 use super::{Changes, Key};
 
 /// The prefixes of the keys that are cached, and whether their absence is too.
-const KINDS: [(&[u8], bool); 8] = [
+const KINDS: [(&[u8], bool); 9] = [
     (Key::DOCUMENTS, false),
     (Key::SEQUENCES, false),
     (Key::ORIGINALS, false),
@@ -28,6 +28,7 @@ const KINDS: [(&[u8], bool); 8] = [
     (Key::EVENT_LOG, false),
     (Key::SHARING, true),
     (Key::DROPPED_SESSIONS, true),
+    (Key::SEARCH_ENTRIES, true),
 ];
 
 /// Longer records take longer to copy than to find.

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     FEATURE, Features,
     engine::{AggregateQuery, Cancel},
+    instance::Key,
 };
 
 /// The collection `c` of a new database.
@@ -45,15 +46,14 @@ impl Texts {
     }
 
     fn try_define(&mut self, change: SearchIndexChange, name: &str, definition: &Document) -> CommandResult {
-        let definition = bytes(definition);
         self.node.run(Action::ChangeSearchIndexes(ChangeSearchIndexes {
             database_id: self.database,
             collection: "c".to_owned(),
             change: change.into(),
             indexes: vec![SearchIndexDefinition {
                 name: name.to_owned(),
-                r#type: "search".to_owned(),
-                definition,
+                r#type: if definition.contains_key("fields") { "vectorSearch" } else { "search" }.to_owned(),
+                definition: bytes(definition),
             }],
             ..ChangeSearchIndexes::default()
         }))
@@ -85,6 +85,16 @@ impl Texts {
         build_all(&mut self.node, 0);
         let found = self.search(index, "w0 w1 w7").unwrap();
         assert!(!found.is_empty() && Ok(found) == self.search("fresh", "w0 w1 w7"), "the scores differ");
+        self.assert_valid();
+    }
+
+    /// The number of keys in all search indexes.
+    fn index_keys(&self) -> usize {
+        let instances = self.node.engine.databases().open_instances();
+        instances.iter().map(|instance| instance.with_prefix(Key::SEARCH_ENTRIES).count()).sum()
+    }
+
+    fn assert_valid(&self) {
         let integrity = self.node.engine.integrity();
         let report = integrity.validate(DatabaseId(self.database), "c", &Cancel::default()).unwrap().unwrap();
         assert!(report.get_bool("valid").unwrap(), "{report}");
@@ -195,6 +205,57 @@ fn an_index_of_release_0_3_serves_until_it_is_built_again_in_the_new_format() {
     build_all(&mut texts.node, 0);
     assert_eq!((texts.status(), found(&texts)), (("READY".to_owned(), true, 1501), [1501, 1501]));
     assert_eq!(next_rebuild(&texts), None);
+}
+
+#[test]
+fn a_large_vector_index_of_release_0_3_serves_until_it_has_partitions() {
+    const COUNT: i32 = 70_000;
+    let random = &mut seeded();
+    let vectors = Vec::from_iter((0..COUNT).map(|_| Vec::from_iter((0..8).map(|_| random.random::<f64>()))));
+    let documents = Vec::from_iter((0..).zip(&vectors).map(|(id, vector)| doc! { "_id": id, "v": vector }));
+    let mut texts = Texts::new(&documents[..1]);
+    documents[1..].chunks(5000).for_each(|some| drop(texts.node.run(insert(texts.database, "c", some))));
+    texts.node.feature = 13;
+    let field = doc! { "type": "vector", "path": "v", "numDimensions": 8, "similarity": "euclidean" };
+    assert_eq!(
+        texts.try_define(SearchIndexChange::Create, "default", &doc! { "fields": [field] }).error,
+        None
+    );
+    build_all(&mut texts.node, 0);
+    let closest = |texts: &Texts, vector: &[f64]| {
+        let stage =
+            doc! { "index": "default", "path": "v", "queryVector": vector, "limit": 1, "numCandidates": 20 };
+        texts.aggregate(vec![doc! { "$vectorSearch": stage }]).unwrap()[0].get_i32("_id").unwrap()
+    };
+    let assert_serves = |texts: &Texts, status: &str| {
+        assert_eq!(texts.status().0, status);
+        (1..COUNT).step_by(7001).for_each(|id| assert_eq!(closest(texts, &vectors[id as usize]), id));
+    };
+    assert_serves(&texts, "READY");
+    let flat_keys = texts.index_keys();
+
+    texts.node.feature = FEATURE;
+    let rebuild = texts.node.engine.catalogs().next_rebuild(Features::OWN).unwrap();
+    texts.node.run(Action::BuildIndex(rebuild));
+    assert_serves(&texts, "BUILDING");
+    build_all(&mut texts.node, 0);
+    assert_serves(&texts, "READY");
+    assert!(texts.index_keys() > flat_keys + 2 * (COUNT as usize - 64), "each vector has two homes");
+
+    // Searches have left partitions and vectors in the record cache, which must follow the writes.
+    for id in (1..COUNT).step_by(7001) {
+        let moved = Vec::from_iter(vectors[id as usize].iter().map(|element| 1.0 - element));
+        assert_ne!(closest(&texts, &moved), id);
+        texts.node.run(Action::Update(update(
+            texts.database,
+            "c",
+            doc! { "_id": id },
+            doc! { "$set": { "v": &moved } },
+        )));
+        assert_eq!(closest(&texts, &moved), id);
+        assert_ne!(closest(&texts, &vectors[id as usize]), id);
+    }
+    texts.assert_valid();
 }
 
 /// A document with so many words that no other has.

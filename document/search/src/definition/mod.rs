@@ -18,7 +18,7 @@ use crate::{
     keys::{ROOT, Scope},
     options::as_number,
     value::ValueType,
-    vector::Similarity,
+    vector::{Similarity, Sizes},
 };
 
 /// Which stage an index serves.
@@ -126,6 +126,8 @@ pub(crate) struct VectorField {
     pub path: String,
     pub dimensions: usize,
     pub similarity: Similarity,
+    /// `None` if the index has the first format, which has no partitions.
+    pub partition_sizes: Option<Sizes>,
 }
 
 impl Definition {
@@ -149,6 +151,9 @@ impl Definition {
             IndexKind::Text => text::parse(&mut parsed, definition),
             IndexKind::Vectors => vectors::parse(&mut parsed, definition),
         };
+        for field in parsed.vectors.iter_mut().filter(|_| format > Format::First) {
+            field.partition_sizes = Some(Sizes::USUAL);
+        }
         result.map(|()| parsed).map_err(|error| DocumentError::bad_value(error.message))
     }
 
@@ -177,7 +182,7 @@ impl Definition {
 
     /// Whether an index with `format` would have other entries.
     pub fn is_outdated_by(&self, format: Format) -> bool {
-        self.kind == IndexKind::Text && self.format < format
+        self.format < format
     }
 
     /// The fields of an encoded document that `storedSource` selects.

@@ -55,7 +55,7 @@ fn parse_vector(field: &Bson) -> Parsed<VectorField> {
     let known =
         ["type", "path", "numDimensions", "similarity", "quantization", "indexingMethod", "hnswOptions"];
     let options = Options::new("a vector field", field, &known)?;
-    // These tune Atlas's graph. Coffer has none, always scans codes of one bit, and always returns exact scores.
+    // These tune Atlas's graph. Coffer has none, scans codes of one bit, and always returns exact scores.
     options.hint("quantization", &["none", "scalar", "binary"])?;
     options.hint("indexingMethod", &["hnsw", "flat"])?;
     if let Some(graph) = options.get("hnswOptions") {
@@ -76,6 +76,7 @@ impl VectorField {
         ];
         Ok(Self {
             path: path.to_owned(),
+            partition_sizes: None,
             dimensions: options.required(dimensions, options.integer(dimensions, 1..=MAX_DIMENSIONS)?)?
                 as usize,
             similarity: options.required("similarity", options.choice("similarity", &similarities)?)?,

@@ -13,7 +13,7 @@ use crate::{SearchError, keys};
 const IDS: u32 = 2500;
 
 /// A command that writes one document or many, scattered or in a row, and deletes none, some or nearly all of them.
-fn random_command<R: Rng>(
+pub(super) fn random_command<R: Rng>(
     random: &mut R,
     document: impl Fn(&mut R) -> Document,
 ) -> BTreeMap<u32, Option<Document>> {
@@ -34,7 +34,7 @@ fn by_id(mut matches: Matches) -> Matches {
     matches
 }
 
-fn delete_all(index: &mut Index) {
+pub(super) fn delete_all(index: &mut Index) {
     index.write(index.documents.keys().map(|id| (*id, None)).collect());
     index.verify().unwrap();
     let left = Vec::from_iter(

@@ -7,6 +7,8 @@ mod format;
 mod limits;
 mod more_operators;
 mod operators;
+mod partitions;
+mod recall;
 mod refusals;
 mod rows;
 mod scores;
@@ -24,13 +26,17 @@ use rand::{Rng, RngExt};
 
 use crate::{
     Definition, Difference, DocumentChange, Format, Hit, IndexKind, SearchError, Step, Store, TextQuery,
-    TextSearch, Totals, VectorQuery, Verifier, Visit, WantedMetadata, error::Result, record_key, update,
+    TextSearch, Totals, VectorQuery, Verifier, Visit, WantedMetadata, error::Result, keys, record_key,
+    update, vector::Sizes,
 };
 
 #[derive(Default)]
 struct Keys {
     values: BTreeMap<Vec<u8>, Vec<u8>>,
     lookups: AtomicUsize,
+    partitions_read: AtomicUsize,
+    blocks_scanned: AtomicUsize,
+    written_bytes: usize,
     checks: AtomicUsize,
     /// The documents of the collection `synonyms`.
     synonyms: Vec<Document>,
@@ -38,14 +44,20 @@ struct Keys {
 
 impl Store for Keys {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        <dyn Store>::get_often(self, key)
+    }
+
+    fn lend(&self, key: &[u8], take: &mut dyn FnMut(Option<&[u8]>) -> Result<()>) -> Result<()> {
         self.lookups.fetch_add(1, Relaxed);
-        Ok(self.values.get(key).cloned())
+        self.partitions_read.fetch_add(usize::from(key[0] == keys::PARTITIONS), Relaxed);
+        take(self.values.get(key).map(|value| &value[..]))
     }
 
     fn scan(&self, range: Range<&[u8]>, _: bool, visit: Visit<'_>) -> Result<()> {
         let from = |start: Vec<u8>| self.values.range(start..).take_while(|(key, _)| &key[..] < range.end);
         let mut rest = from(range.start.to_vec());
         while let Some((key, value)) = rest.next() {
+            self.blocks_scanned.fetch_add(usize::from(key[0] == keys::CODES), Relaxed);
             match visit(key, value)? {
                 Step::Next => {}
                 Step::SkipTo(later) => rest = from(later),
@@ -106,6 +118,17 @@ impl Index {
         Self::new(IndexKind::Vectors, doc! { "fields": [vector, &filters[0], &filters[1]] })
     }
 
+    /// With other sizes of partitions.
+    fn sized(mut self, sizes: Sizes) -> Self {
+        self.definition.vectors[0].partition_sizes = Some(sizes);
+        self
+    }
+
+    /// The number of keys of a kind.
+    fn count_keys(&self, kind: u8) -> usize {
+        self.keys.values.range(vec![kind]..vec![kind + 1]).count()
+    }
+
     /// With `documents`, whose ids are their places.
     fn with(mut self, documents: impl IntoIterator<Item = Document>) -> Self {
         self.write((0..).zip(documents.into_iter().map(Some)).collect());
@@ -131,6 +154,7 @@ impl Index {
         let written = BTreeMap::from_iter(written);
         assert_eq!(written.len(), count, "a key occurs twice");
         for (key, value) in written {
+            self.keys.written_bytes += key.len() + value.as_ref().map_or(0, Vec::len);
             match value {
                 Some(value) => self.keys.values.insert(key, value),
                 None => self.keys.values.remove(&key),
@@ -294,6 +318,13 @@ fn random_text(random: &mut impl Rng, most_words: usize) -> String {
     Vec::from_iter((0..count).map(|_| format!("w{}", 500_f64.powf(random.random()) as u32))).join(" ")
 }
 
+/// A vector as BSON's binary floats, which take far less memory than an array.
+fn packed(vector: &[f32]) -> Bson {
+    let bytes =
+        [0x27, 0].into_iter().chain(vector.iter().flat_map(|element| element.to_le_bytes())).collect();
+    bson::Binary { subtype: bson::spec::BinarySubtype::Vector, bytes }.into()
+}
+
 /// Makes vectors that are like embeddings: they vary in far fewer directions than they have dimensions.
 struct Embedder {
     directions: Vec<Vec<f32>>,
@@ -330,6 +361,15 @@ fn each_planted_bug_is_found() {
         (Bug::SearchSkipsTail, "a_vector_is_found_as_soon_as_it_is_written"),
         (Bug::SearchFiltersAfterLimit, "filters_lose_no_recall"),
         (Bug::SearchOmitsMean, "recall_holds_for_vectors_far_from_zero"),
+        (Bug::SearchKeepsOldCopy, "partitions_stay_intact_under_random_writes"),
+        (Bug::SearchSplitForgetsHomes, "partitions_stay_intact_under_random_writes"),
+        (Bug::SearchSkipsPatches, "a_placed_vector_is_found_as_soon_as_it_is_written"),
+        (Bug::SearchSkipsUnplaced, "an_index_serves_while_its_vectors_are_placed"),
+        (Bug::SearchSplitsUnevenly, "equal_vectors_fill_their_partitions"),
+        (Bug::SearchNeverMerges, "partitions_are_merged_after_deletions"),
+        (Bug::SearchReadsFixedPartitions, "a_filter_for_another_topic_loses_no_recall"),
+        (Bug::SearchFiltersAfterStop, "a_filter_for_another_topic_loses_no_recall"),
+        (Bug::SearchScoresTwice, "recall_holds_among_near_duplicates"),
         (Bug::SearchBoundTooLow, "skipping_changes_no_result"),
     ] {
         assert_found(bug, test);

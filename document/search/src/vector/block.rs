@@ -19,7 +19,7 @@ use crate::{
     definition::VectorField,
     error::{Result, SearchError},
     numbers::NumberSet,
-    ranking::Best,
+    ranking::Shortlist,
 };
 
 /// A vector that is this many times as far from the mean as the median one, squared, doesn't count for the mean.
@@ -35,7 +35,7 @@ const GROUP: usize = 32;
 pub struct Block<'a> {
     /// How many vectors have entered or left it since its mean was taken.
     pub changes: usize,
-    mean: &'a [Encoded],
+    pub(super) mean: &'a [Encoded],
     numbers: &'a [[u8; 8]],
     offsets: &'a [Encoded],
     scales: &'a [Encoded],
@@ -51,11 +51,25 @@ pub struct Code {
     words: Vec<u64>,
 }
 
-/// What a scan reuses from block to block.
+/// A query as the codes around one mean see it. A scan reuses the memory from block to block.
 #[derive(Default)]
 pub struct Scratch {
     query: RoundedQuery,
+    /// The part of the closeness that all vectors around the mean share.
+    base: f32,
     estimates: Vec<f32>,
+}
+
+impl Scratch {
+    /// Prepares the estimates of a rotated `query` for the codes around `mean`.
+    pub fn aim(&mut self, field: &VectorField, mean: &[Encoded], query: &[f32]) {
+        let squared_distance = kernels::squared_distance(mean, query);
+        self.query.set(mean, query, squared_distance);
+        self.base = match field.similarity {
+            Similarity::Euclidean => -squared_distance / 2.0,
+            Similarity::Cosine | Similarity::DotProduct => kernels::dot(mean, query),
+        };
+    }
 }
 
 impl<'a> Block<'a> {
@@ -67,15 +81,22 @@ impl<'a> Block<'a> {
     fn split(mut bytes: &'a [u8], dimensions: usize) -> Option<Self> {
         let mut integer = || Some(u32::from_le_bytes(bytes.split_off(..4)?.try_into().ok()?) as usize);
         let count = integer()?;
+        let changes = integer()?;
+        let mean = bytes.split_off(..4 * dimensions)?.as_chunks().0;
+        (count > 0).then_some(Self { changes, ..Self::of_codes(mean, count, bytes)? })
+    }
+
+    /// The block of `count` codes around `mean`, in the form of [`encode_codes`].
+    pub(super) fn of_codes(mean: &'a [Encoded], count: usize, mut bytes: &'a [u8]) -> Option<Self> {
         let block = Self {
-            changes: integer()?,
-            mean: bytes.split_off(..4 * dimensions)?.as_chunks().0,
+            changes: 0,
+            mean,
             numbers: bytes.split_off(..8 * count)?.as_chunks().0,
             offsets: bytes.split_off(..4 * count)?.as_chunks().0,
             scales: bytes.split_off(..4 * count)?.as_chunks().0,
-            codes: bytes.split_off(..dimensions / 8 * count)?.as_chunks().0,
+            codes: bytes.split_off(..mean.len() / 8 * count)?.as_chunks().0,
         };
-        (count > 0 && bytes.is_empty()).then_some(block)
+        bytes.is_empty().then_some(block)
     }
 
     pub fn count(&self) -> usize {
@@ -85,6 +106,10 @@ impl<'a> Block<'a> {
     #[inline]
     pub fn number(&self, place: usize) -> Number {
         Number::from_le_bytes(self.numbers[place])
+    }
+
+    pub fn numbers(&self) -> impl Iterator<Item = Number> {
+        self.numbers.iter().map(|number| Number::from_le_bytes(*number))
     }
 
     pub fn codes(&self) -> Vec<Code> {
@@ -106,65 +131,74 @@ impl<'a> Block<'a> {
         Ok(Code::new(field, self.mean, number, &rotated(field.prepared(space.element, vector)?)))
     }
 
-    /// The block with the same mean and other codes.
-    pub(super) fn with(&self, codes: &[Code], changes: usize) -> Vec<u8> {
-        encode(self.mean, codes, changes)
+    /// Encodes a block of `codes` around `mean`.
+    pub(super) fn encode(mean: &[Encoded], codes: &[Code], changes: usize) -> Vec<u8> {
+        let mut out = Vec::with_capacity(8 + 4 * mean.len() + (16 + mean.len() / 8) * codes.len());
+        out.extend([codes.len(), changes].into_iter().flat_map(|count| (count as u32).to_le_bytes()));
+        out.extend(mean.as_flattened());
+        encode_codes(codes, &mut out);
+        out
     }
 
     /// A new block of stored vectors.
     pub(super) fn pack(field: &VectorField, space: Space, vectors: &[(Number, Vec<u8>)]) -> Result<Vec<u8>> {
         let prepare = |(_, vector): &(Number, Vec<u8>)| field.prepared(space.element, vector).map(rotated);
         let prepared = vectors.iter().map(prepare).collect::<Result<Vec<_>>>()?;
-        let mut mean = robust_mean(&prepared);
+        Ok(Self::pack_rotated(field, &Vec::from_iter(vectors.iter().map(|(number, _)| *number)), &prepared))
+    }
+
+    /// A new block of rotated `vectors` with these `numbers`.
+    pub(super) fn pack_rotated(field: &VectorField, numbers: &[Number], vectors: &[Vec<f32>]) -> Vec<u8> {
+        let mut mean = robust_mean(vectors);
         if planted!(SearchOmitsMean) {
             mean.fill([0; 4]);
         }
-        let codes = vectors
-            .iter()
-            .zip(&prepared)
-            .map(|((number, _), vector)| Code::new(field, &mean, *number, vector));
-        Ok(encode(&mean, &Vec::from_iter(codes), 0))
+        let codes =
+            numbers.iter().zip(vectors).map(|(number, vector)| Code::new(field, &mean, *number, vector));
+        Self::encode(&mean, &Vec::from_iter(codes), 0)
     }
 
-    /// Offers an optimistic estimate of how close each of its `passing` vectors is to a rotated query. For distances, that is half the negative square.
-    pub(super) fn offer_estimates(
+    /// Offers the estimates of its `passing` vectors that have numbers from `first` on. The block's numbers must ascend.
+    pub(super) fn offer_passing(
         &self,
-        field: &VectorField,
-        query: &[f32],
-        passing: &NumberSet,
+        (field, query): (&VectorField, &[f32]),
+        (passing, first): (&NumberSet, Number),
         scratch: &mut Scratch,
-        best: &mut Best,
+        shortlist: &mut Shortlist,
     ) {
-        let members = passing.members_within(self.number(0), self.number(self.count() - 1));
+        let members = passing.members_within(first.max(self.number(0)), self.number(self.count() - 1));
         if members.is_some_and(<[_]>::is_empty) {
             return;
         }
-        let squared_distance = kernels::squared_distance(self.mean, query);
-        scratch.query.set(self.mean, query, squared_distance);
-        let base = match field.similarity {
-            Similarity::Euclidean => -squared_distance / 2.0,
-            Similarity::Cosine | Similarity::DotProduct => kernels::dot(self.mean, query),
+        scratch.aim(field, self.mean, query);
+        let Some(few) = members.filter(|all| all.len() * SINGLE_COST <= self.count()) else {
+            return self.offer_all(scratch, |number| number >= first && passing.contains(number), shortlist);
         };
-        if let Some(few) = members.filter(|all| all.len() * SINGLE_COST <= self.count()) {
-            for (number, place) in few.iter().filter_map(|number| Some((*number, self.place_of(*number)?))) {
-                let estimate = scratch.query.estimate_one(self.codes, self.offsets, self.scales, place);
-                best.offer(Hit { score: base + estimate, number });
-            }
-            return;
+        for (number, place) in few.iter().filter_map(|number| Some((*number, self.place_of(*number)?))) {
+            let estimate = scratch.query.estimate_one(self.codes, self.offsets, self.scales, place);
+            shortlist.offer(Hit { score: scratch.base + estimate, number });
         }
+    }
+
+    /// Offers an optimistic estimate of how close each vector that `passes` is to the query at which `scratch` is aimed. For distances,
+    /// that is half the negative square.
+    pub(super) fn offer_all(
+        &self,
+        scratch: &mut Scratch,
+        passes: impl Fn(Number) -> bool,
+        shortlist: &mut Shortlist,
+    ) {
+        let base = scratch.base;
         scratch.query.estimate(self.codes, self.offsets, self.scales, &mut scratch.estimates);
-        let passes = |number| {
-            members.map_or_else(|| passing.contains(number), |all| all.binary_search(&number).is_ok())
-        };
         for (group, estimates) in scratch.estimates.chunks(GROUP).enumerate() {
-            let threshold = best.threshold();
+            let threshold = shortlist.threshold();
             // Nearly all groups have no candidate. This loop has no branch, so it is vectorized.
             if !estimates.iter().fold(false, |found, estimate| found | (base + estimate >= threshold)) {
                 continue;
             }
             for (place, estimate) in (group * GROUP..).zip(estimates) {
                 if base + estimate >= threshold && passes(self.number(place)) {
-                    best.offer(Hit { score: base + estimate, number: self.number(place) });
+                    shortlist.offer(Hit { score: base + estimate, number: self.number(place) });
                 }
             }
         }
@@ -181,7 +215,7 @@ impl<'a> Block<'a> {
 }
 
 impl Code {
-    fn new(field: &VectorField, mean: &[Encoded], number: Number, vector: &[f32]) -> Self {
+    pub(super) fn new(field: &VectorField, mean: &[Encoded], number: Number, vector: &[f32]) -> Self {
         let mut words = vec![0; vector.len() / 64];
         let magnitudes = kernels::signs(mean, vector, &mut words);
         let squared_distance = kernels::squared_distance(mean, vector);
@@ -196,17 +230,14 @@ impl Code {
     }
 }
 
-fn encode(mean: &[Encoded], codes: &[Code], changes: usize) -> Vec<u8> {
-    let mut out = Vec::with_capacity(8 + 4 * mean.len() + (16 + mean.len() / 8) * codes.len());
-    out.extend([codes.len(), changes].into_iter().flat_map(|count| (count as u32).to_le_bytes()));
-    out.extend(mean.as_flattened());
+/// Appends the numbers, the offsets, the scales and the words of `codes` to `out`.
+pub(super) fn encode_codes(codes: &[Code], out: &mut Vec<u8>) {
     out.extend(codes.iter().flat_map(|code| code.number.to_le_bytes()));
     out.extend(codes.iter().flat_map(|code| code.offset));
     out.extend(codes.iter().flat_map(|code| code.scale));
-    for word in 0..mean.len() / 64 {
+    for word in 0..codes.first().map_or(0, |code| code.words.len()) {
         out.extend(codes.iter().flat_map(|code| code.words[word].to_le_bytes()));
     }
-    out
 }
 
 /// The mean without the outliers. One huge vector would otherwise make the remainders of all others alike.

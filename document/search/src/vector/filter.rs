@@ -142,14 +142,14 @@ impl Filter {
 
     /// Reads at most `budget` lists for ranges.
     pub fn passing(&self, store: &dyn Store, budget: &mut usize) -> Result<Passing> {
-        let everything = Passing { set: NumberSet::ALL, is_exact: true };
+        let everything = Passing { set: NumberSet::all(), is_exact: true };
         Ok(match self {
             Self::All(parts) => parts
                 .iter()
                 .try_fold(everything, |all, part| part.passing(store, budget).map(|part| all.and(part)))?,
             Self::Not(part) => match part.passing(store, budget)? {
                 Passing { set, is_exact: true } => Passing { set: set.complement(), is_exact: true },
-                _ => Passing::UNKNOWN,
+                _ => Passing::unknown(),
             },
             Self::AnyOf(path, role, ranges) => {
                 Passing::read(store, &keys::field(ROOT, path, *role, ""), ranges, budget)?
@@ -184,13 +184,15 @@ impl Filter {
 }
 
 impl Passing {
-    const UNKNOWN: Self = Self { set: NumberSet::ALL, is_exact: false };
+    fn unknown() -> Self {
+        Self { set: NumberSet::all(), is_exact: false }
+    }
 
     fn read(store: &dyn Store, field: &[u8], ranges: &[Range<Vec<u8>>], budget: &mut usize) -> Result<Self> {
         let mut union = Union::new(store);
         for terms in ranges {
             if !union.add_range(field, terms, budget)? {
-                return Ok(Self::UNKNOWN);
+                return Ok(Self::unknown());
             }
         }
         Ok(Self { set: NumberSet::of(union.finish()), is_exact: true })

@@ -62,6 +62,20 @@ pub fn squared_distance(stored: &[Encoded], query: &[f32]) -> f32 {
     })
 }
 
+#[multiversion(targets("x86_64+avx512f", "x86_64+avx2"))]
+pub fn product(first: &[f32], second: &[f32]) -> f32 {
+    sum(first, second, |first, second| first * second)
+}
+
+/// The squared distance between `query` and the integers of `stored` times `scale`.
+#[multiversion(targets("x86_64+avx512f", "x86_64+avx2"))]
+pub fn squared_distance_of_scaled(stored: &[[u8; 2]], scale: f32, query: &[f32]) -> f32 {
+    sum(stored, query, |stored, query| {
+        let difference = query - f32::from(i16::from_le_bytes(stored)) * scale;
+        difference * difference
+    })
+}
+
 /// The signs of `vector - mean`, 64 in each word of `code`. Returns the sum of the differences' magnitudes.
 #[multiversion(targets("x86_64+avx512f", "x86_64+avx2"))]
 pub fn signs(mean: &[Encoded], vector: &[f32], code: &mut [u64]) -> f32 {

@@ -1,7 +1,7 @@
-//! `$vectorSearch`: scans a code of one bit for each dimension of every vector, and scores the best candidates exactly.
+//! `$vectorSearch`: scans codes of one bit for each dimension, and scores the best candidates exactly.
 //!
-//! There is no graph and no training. So a write costs one block, a filter loses no recall, and nothing runs in the background.
-//! The price is that a search takes time in proportion to the number of vectors.
+//! There is no graph and no training, and nothing runs in the background. A search of a small index, or with a narrow filter, scans
+//! the codes of all vectors that pass. A large index also has [`partitions`], of which a search reads the closest.
 //!
 //! The codes are those of RaBitQ (Gao and Long, 2024), taken around the mean of each block of about 256 vectors. The newest
 //! vectors, which don't fill a block yet, are the *tail*, and are always scored exactly.
@@ -9,7 +9,9 @@
 mod block;
 mod filter;
 mod kernels;
+mod partitions;
 mod query;
+mod rescoring;
 mod rotation;
 mod scan;
 mod similarity;
@@ -19,6 +21,7 @@ mod write;
 
 pub use self::{
     block::Block,
+    partitions::{PartitionVerifier, Sizes},
     query::{Fetch, VectorQuery},
     similarity::Similarity,
     target::Target,

@@ -15,11 +15,11 @@ const MAX_CANDIDATES: u32 = 10_000;
 /// The hits of a search are kept in memory.
 const MAX_EXACT_LIMIT: u32 = 1_000_000;
 
-/// A filter whose ranges have more distinct values is first tried on the closest documents, before all of them are read.
-const FILTER_LISTS: usize = 10_000;
+/// Finding and testing one more of the closest documents takes as long as reading so many lists of a filter's range.
+const LISTS_PER_TEST: u64 = 200;
 
-/// How many times more candidates are scored for those tries.
-const OVERSAMPLING: [usize; 2] = [4, 32];
+/// A try of a filter on the closest documents takes so many times the documents that it expects to need.
+const OVERSAMPLING: u64 = 3;
 
 /// Reads the document with a record key.
 pub type Fetch<'f> = &'f dyn Fn(&[u8]) -> Result<Vec<u8>>;
@@ -101,14 +101,18 @@ impl VectorQuery {
         let all_passing = || self.filter.passing(store, &mut { usize::MAX }).map(|passing| passing.set);
         let Some(candidates) = self.candidates else { return scan.exact(&all_passing()?, self.limit) };
         if planted!(SearchFiltersAfterLimit) {
-            return self.first_passing(&scan.approximate(&NumberSet::ALL, candidates, self.limit)?, passes);
+            return self.first_passing(&scan.approximate(&NumberSet::all(), candidates, self.limit)?, passes);
         }
-        let passing = self.filter.passing(store, &mut { FILTER_LISTS })?;
+        // Reading a range takes longer the more values it has, and testing the closest documents the fewer. Here both take as long.
+        let (limit, documents) = (self.limit as u64, scan.documents());
+        let lists = (LISTS_PER_TEST * limit).saturating_mul(documents).isqrt().max(1);
+        let passing = self.filter.passing(store, &mut (lists as usize))?;
         if passing.is_exact {
             return scan.approximate(&passing.set, candidates, self.limit);
         }
-        for factor in OVERSAMPLING {
-            let closest = scan.approximate(&passing.set, factor * candidates, factor * self.limit)?;
+        // The first try is for a filter that most documents pass, and the second for one that is just too large to be read.
+        for tested in [1, documents.div_ceil(lists)].map(|factor| (OVERSAMPLING * limit * factor) as usize) {
+            let closest = scan.approximate(&passing.set, candidates.max(tested), tested)?;
             let found = self.first_passing(&closest, passes)?;
             if found.len() == self.limit {
                 return Ok(found);

@@ -1,4 +1,4 @@
-//! Finds the vectors of one space that are closest to a query, on all idle processors.
+//! Finds the vectors of one space that are closest to a query.
 
 use std::{
     ops::Range,
@@ -8,14 +8,25 @@ use std::{
 use coffer_keyring::planted;
 use parking_lot::Mutex;
 
-use super::{Block, Space, Tail, block::Scratch, rotation::rotated};
+use super::{
+    Block, Space, Tail,
+    block::Scratch,
+    partitions::{PartitionSearch, Placement},
+    rescoring::Rescoring,
+    rotation::rotated,
+    write::BLOCK_VECTORS,
+};
 use crate::{
-    Hit, Number, Step, Store, Totals, definition::VectorField, error::Result, keys, numbers::NumberSet,
-    ranking::Best,
+    Hit, Number, Step, Store, Totals,
+    definition::VectorField,
+    error::Result,
+    keys,
+    numbers::NumberSet,
+    ranking::{Best, Shortlist},
 };
 
-/// A thread takes about so many bytes at a time. Reading them takes longer than waking it.
-const MORSEL_BYTES: u64 = 2 << 20;
+/// A thread takes about so many bytes at a time. Reading them takes far longer than waking the thread.
+const MORSEL_BYTES: u64 = 8 << 20;
 
 /// An exact search of more bytes doesn't fill the cache.
 const CACHED_BYTES: u64 = 16 << 20;
@@ -26,8 +37,11 @@ const LOOKUP_COST: u64 = 4;
 /// A scan keeps so many more candidates than are asked for, so that few searches need a second scan.
 const SPARE_CANDIDATES: usize = 150;
 
-/// Beyond so many candidates, a search asks for no more by itself.
-const MAX_RESCORED: usize = 5000;
+/// Each further scan keeps so many times more candidates.
+const GROWTH: usize = 8;
+
+/// If a filter leaves no more documents, the blocks with their codes are read instead of partitions.
+const MAX_MASKED: usize = 2000;
 
 /// One search. The scores of its hits are [closenesses](VectorField::closeness).
 pub struct Scan<'a> {
@@ -55,60 +69,111 @@ impl<'a> Scan<'a> {
             passing.members().filter(|all| all.len() as u64 * LOOKUP_COST <= self.totals.documents)
         {
             let mut best = Best::new(count);
-            few.iter().try_for_each(|number| self.look_up(*number, &mut best))?;
+            for number in few {
+                self.look_up(*number)?.into_iter().for_each(|hit| best.offer(hit));
+            }
             return Ok(best.into_sorted());
         }
         let bytes = self.totals.documents * 4 * self.field.dimensions as u64;
-        self.in_morsels(self.totals.last_number, bytes, count, &|numbers, best| {
-            self.score_range(numbers, passing, bytes > CACHED_BYTES, best)
+        self.in_morsels(1..self.totals.last_number + 1, bytes, count, &|numbers, shortlist| {
+            self.score_range(numbers, passing, bytes > CACHED_BYTES, &mut |hit| shortlist.offer(hit))
         })
     }
 
-    /// The `count` closest among the tail and the vectors with the most promising codes.
+    /// The number of documents in the index.
+    pub fn documents(&self) -> u64 {
+        self.totals.documents
+    }
+
+    /// The `count` closest among the newest vectors and those with the most promising codes.
     ///
     /// It scores `least` of those, and goes on while the next one may still be among the results. That takes many where codes tell
-    /// little: in few dimensions, and among near duplicates.
+    /// little: in few dimensions, and among near duplicates. If that would take longer than scoring all vectors, it scores all.
     pub fn approximate(&self, passing: &NumberSet, least: usize, count: usize) -> Result<Vec<Hit>> {
-        if passing.members().is_some_and(|all| all.len() <= least) {
+        let members = passing.members().map_or(usize::MAX, <[_]>::len);
+        // With a vector or less in each block, the vectors are quicker to read than their blocks.
+        if members <= least.max(self.totals.documents as usize / BLOCK_VECTORS).min(MAX_MASKED.max(least)) {
             return self.exact(passing, count);
         }
-        let tail = Tail::read(self.store, self.space)?;
         let query = rotated(self.query.clone());
-        let bytes = self.totals.documents * (16 + query.len() as u64 / 8);
-        let mut best = Best::new(count);
-        if tail.count > 0 && !planted!(SearchSkipsTail) {
-            self.score_range(tail.blocks_end + 1..Number::MAX, passing, false, &mut best)?;
+        let partitions = if members > MAX_MASKED { self.partitions(&query, passing)? } else { None };
+        let placed_end = partitions.as_ref().map_or(0, |search| search.placement.placed_end);
+        let blocks_end = Tail::read(self.store, self.space)?.blocks_end;
+        let mut rescoring = Rescoring::new(count, least);
+        let newest = blocks_end.max(placed_end) + 1..self.totals.last_number + 1;
+        if !newest.is_empty() && !planted!(SearchSkipsTail) {
+            self.score_range(newest, passing, false, &mut |hit| rescoring.best.offer(hit))?;
         }
-        let mut scored = 0;
         let mut kept = least + SPARE_CANDIDATES;
         loop {
-            let candidates = self.in_morsels(tail.blocks_end, bytes, kept, &|numbers, best| {
-                self.estimate_range(&query, numbers, passing, best)
-            })?;
-            for candidate in &candidates[scored..] {
-                if scored >= least && self.field.closeness_of_estimate(candidate.score) <= best.threshold() {
-                    return Ok(best.into_sorted());
-                }
-                self.look_up(candidate.number, &mut best)?;
-                scored += 1;
+            let mut candidates =
+                self.estimate_blocks(&query, passing, placed_end + 1..blocks_end + 1, kept)?;
+            if let Some(partitions) = &partitions {
+                candidates.extend(partitions.candidates(kept, count, least)?);
+                candidates.sort();
+                candidates.truncate(kept);
             }
-            if scored < kept || scored >= MAX_RESCORED {
-                return Ok(best.into_sorted());
+            if !self.rescore(&candidates, passing, &mut rescoring)? || candidates.len() < kept {
+                return Ok(rescoring.best.into_sorted());
             }
-            kept = MAX_RESCORED.min(8 * kept);
+            kept *= GROWTH;
+            if kept as u64 > self.totals.documents / 2 {
+                return self.exact(passing, count);
+            }
         }
     }
 
-    fn look_up(&self, number: Number, best: &mut Best) -> Result<()> {
-        self.store.check()?;
-        // A document that passes a filter can lack a vector.
-        if let Some(vector) = self.store.get(&keys::numbered(&self.space.prefix(keys::VECTORS), number))? {
-            best.offer(Hit {
-                score: self.field.closeness(self.space.element, &vector, &self.query)?,
-                number,
-            });
+    /// The search of the partitions, if the index has some that are worth reading.
+    fn partitions<'s>(
+        &'s self,
+        query: &'s [f32],
+        passing: &'s NumberSet,
+    ) -> Result<Option<PartitionSearch<'s>>> {
+        let Self { store, field, space, .. } = *self;
+        let Some(sizes) = field.partition_sizes.filter(|sizes| self.totals.documents >= sizes.min_documents)
+        else {
+            return Ok(None);
+        };
+        let placement = Placement::read(store, space)?.filter(|placement| placement.suits(field.similarity));
+        Ok(placement.map(|placement| PartitionSearch {
+            store,
+            field,
+            space,
+            sizes,
+            placement,
+            query,
+            passing,
+        }))
+    }
+
+    /// Scores the promising `candidates`, which are sorted. Returns whether all were promising.
+    fn rescore(&self, candidates: &[Hit], passing: &NumberSet, rescoring: &mut Rescoring) -> Result<bool> {
+        for candidate in candidates {
+            let estimate = self.field.closeness_of_estimate(candidate.score);
+            if !rescoring.wants(estimate) {
+                return Ok(false);
+            }
+            let is_wanted = !planted!(SearchFiltersAfterStop) || passing.contains(candidate.number);
+            if is_wanted && (rescoring.is_new(candidate.number) || planted!(SearchScoresTwice)) {
+                self.look_up(candidate.number)?.into_iter().for_each(|hit| rescoring.note(estimate, hit));
+            }
         }
-        Ok(())
+        Ok(true)
+    }
+
+    /// `None` for a document without a vector, which can pass a filter.
+    fn look_up(&self, number: Number) -> Result<Option<Hit>> {
+        self.store.check()?;
+        let mut found = None;
+        self.store.lend(&self.space.key(keys::VECTORS, number), &mut |vector| {
+            found = vector.map(|vector| self.score(number, vector)).transpose()?;
+            Ok(())
+        })?;
+        Ok(found)
+    }
+
+    fn score(&self, number: Number, vector: &[u8]) -> Result<Hit> {
+        Ok(Hit { score: self.field.closeness(self.space.element, vector, &self.query)?, number })
     }
 
     fn score_range(
@@ -116,66 +181,84 @@ impl<'a> Scan<'a> {
         numbers: Range<Number>,
         passing: &NumberSet,
         is_long: bool,
-        best: &mut Best,
+        take: &mut dyn FnMut(Hit),
     ) -> Result<()> {
-        let [start, end] = [numbers.start, numbers.end]
-            .map(|number| keys::numbered(&self.space.prefix(keys::VECTORS), number));
+        let [start, end] = [numbers.start, numbers.end].map(|number| self.space.key(keys::VECTORS, number));
         self.store.scan(&start..&end, is_long, &mut |key, vector| {
             let number = keys::number_of(key)?;
             if passing.contains(number) {
-                best.offer(Hit {
-                    score: self.field.closeness(self.space.element, vector, &self.query)?,
-                    number,
-                });
+                take(self.score(number, vector)?);
             }
             Ok(Step::Next)
         })
     }
 
-    /// Offers the vectors of the blocks whose keys have these numbers.
-    fn estimate_range(
+    /// The `kept` best estimates of the passing vectors with these `numbers`, which must end with a block.
+    fn estimate_blocks(
         &self,
         query: &[f32],
-        numbers: Range<Number>,
         passing: &NumberSet,
-        best: &mut Best,
-    ) -> Result<()> {
-        let [start, end] = [numbers.start, numbers.end]
-            .map(|number| keys::numbered(&self.space.prefix(keys::CODES), number));
-        let mut scratch = Scratch::default();
-        self.store.scan(&start..&end, false, &mut |_, block| {
-            Block::decode(block, self.field)?.offer_estimates(self.field, query, passing, &mut scratch, best);
-            Ok(Step::Next)
+        numbers: Range<Number>,
+        kept: usize,
+    ) -> Result<Vec<Hit>> {
+        if numbers.is_empty() || numbers.start > 1 && planted!(SearchSkipsUnplaced) {
+            return Ok(Vec::new());
+        }
+        let bytes = self.totals.documents.min(numbers.end - numbers.start) * (16 + query.len() as u64 / 8);
+        let first = numbers.start;
+        // Each block is read for the morsel that has the number in its key.
+        self.in_morsels(numbers, bytes, kept, &|numbers, shortlist| {
+            let Some(start) = passing.first_from(first).map(|next| next.max(numbers.start)) else {
+                return Ok(());
+            };
+            let [start, end] =
+                [start.min(numbers.end), numbers.end].map(|number| self.space.key(keys::CODES, number));
+            let mut scratch = Scratch::default();
+            self.store.scan(&start..&end, false, &mut |key, block| {
+                let block = Block::decode(block, self.field)?;
+                block.offer_passing((self.field, query), (passing, first), &mut scratch, shortlist);
+                let block_end = keys::number_of(key)?;
+                Ok(match passing.first_from(block_end + 1).filter(|next| *next < numbers.end) {
+                    None => Step::Stop,
+                    Some(next) if next - block_end <= BLOCK_VECTORS as u64 => Step::Next,
+                    Some(next) => Step::SkipTo(self.space.key(keys::CODES, next)),
+                })
+            })
         })
     }
 
-    /// The best `count` that `read` offers for the numbers up to `last`, which have about `bytes`. It is the same whoever reads which.
+    /// The best `count` that `read` offers for `numbers`, which have about `bytes`. Idle processors help with large ranges, and the
+    /// result is the same whoever reads which part.
     fn in_morsels(
         &self,
-        last: Number,
+        numbers: Range<Number>,
         bytes: u64,
         count: usize,
-        read: &(dyn Fn(Range<Number>, &mut Best) -> Result<()> + Sync),
+        read: &(dyn Fn(Range<Number>, &mut Shortlist) -> Result<()> + Sync),
     ) -> Result<Vec<Hit>> {
         let morsels = (bytes / MORSEL_BYTES).max(1);
-        let size = last.div_ceil(morsels).max(1);
-        let next = AtomicU64::new(1);
-        let all = Mutex::new(Ok(Best::new(count)));
+        let size = (numbers.end - numbers.start).div_ceil(morsels).max(1);
+        let next = AtomicU64::new(numbers.start);
+        let all = Mutex::new(Ok(Vec::new()));
         self.store.share(morsels as usize - 1, &|| {
-            let mut own = Best::new(count);
-            let mut starts =
-                std::iter::repeat_with(|| next.fetch_add(size, Relaxed)).take_while(|start| *start <= last);
-            let result = starts.try_for_each(|start| read(start..start + size, &mut own));
+            let mut own = Shortlist::new(count);
+            let mut starts = std::iter::repeat_with(|| next.fetch_add(size, Relaxed))
+                .take_while(|start| *start < numbers.end);
+            let result = starts.try_for_each(|start| read(start..numbers.end.min(start + size), &mut own));
             let mut all = all.lock();
             match (&mut *all, result) {
-                (Ok(all), Ok(())) => own.into_sorted().into_iter().for_each(|hit| all.offer(hit)),
+                (Ok(all), Ok(())) => all.extend_from_slice(own.first(count)),
                 (Ok(_), Err(error)) => {
-                    next.store(last + 1, Relaxed);
+                    next.store(numbers.end, Relaxed);
                     *all = Err(error);
                 }
                 (Err(_), _) => {}
             }
         });
-        all.into_inner().map(Best::into_sorted)
+        let mut all = all.into_inner()?;
+        // The stable sort merges the sorted runs.
+        all.sort();
+        all.truncate(count);
+        Ok(all)
     }
 }

@@ -9,6 +9,7 @@ use crate::{
     Definition,
     definition::VectorField,
     error::{Result, SearchError},
+    keys,
     options::as_number,
 };
 
@@ -84,6 +85,11 @@ impl Space {
     /// The start of its keys of one kind.
     pub fn prefix(self, kind: u8) -> [u8; 3] {
         [kind, self.place, self.element as u8]
+    }
+
+    /// Its key of one kind with this number.
+    pub fn key(self, kind: u8, number: u64) -> Vec<u8> {
+        keys::numbered(&self.prefix(kind), number)
     }
 }
 

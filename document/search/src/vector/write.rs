@@ -4,9 +4,9 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-use super::{Block, Space, Vector};
+use super::{Block, Space, Vector, partitions::change_partitions};
 use crate::{
-    KeyChanges, Number, Step, Store,
+    KeyChanges, Number, Step, Store, Totals,
     codec::{read_varints, varints},
     definition::VectorField,
     error::Result,
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The vectors of a new block.
-const BLOCK_VECTORS: usize = 256;
+pub(super) const BLOCK_VECTORS: usize = 256;
 
 /// A block with more is split, and one with fewer is merged with the next.
 const BLOCK_LIMITS: RangeInclusive<usize> = BLOCK_VECTORS / 4..=2 * BLOCK_VECTORS;
@@ -29,7 +29,7 @@ pub struct Tail {
 
 impl Tail {
     pub fn read(store: &dyn Store, space: Space) -> Result<Self> {
-        let [blocks_end, count] = read_varints(store.get(&space.prefix(keys::TAILS))?.as_deref())?;
+        let [blocks_end, count] = read_varints(store.get_often(&space.prefix(keys::TAILS))?.as_deref())?;
         Ok(Self { blocks_end, count })
     }
 }
@@ -55,16 +55,18 @@ impl VectorChanges {
     }
 }
 
-/// Applies `changes`.
+/// Applies `changes`. `totals` are those after the command.
 pub fn change_vectors(
     store: &dyn Store,
     field: &VectorField,
     space: Space,
-    changes: VectorChanges,
+    (changes, totals): (VectorChanges, Totals),
     out: &mut KeyChanges,
 ) -> Result<()> {
     let before = Tail::read(store, space)?;
-    let mut writer = BlockWriter { store, field, space, after: &changes.after, blocks: BTreeMap::new() };
+    let vectors = VectorsAfter { store, space, changed: &changes.after };
+    change_partitions(&vectors, field, &changes.stored, totals, out)?;
+    let mut writer = BlockWriter { vectors, field, blocks: BTreeMap::new() };
     let mut done = 0;
     while let Some((first, _)) =
         changes.after.range(done + 1..).next().filter(|(first, _)| **first <= before.blocks_end)
@@ -75,7 +77,7 @@ pub fn change_vectors(
     let removed = changes.stored.iter().filter(|number| **number > before.blocks_end).count();
     let mut tail = Tail { count: (before.count + added as u64).saturating_sub(removed as u64), ..before };
     if tail.count >= BLOCK_VECTORS as u64 {
-        let vectors = writer.vectors(before.blocks_end + 1..=Number::MAX - 1)?;
+        let vectors = vectors.range(before.blocks_end + 1..=Number::MAX - 1, usize::MAX)?;
         for block in vectors.as_chunks::<BLOCK_VECTORS>().0 {
             tail.blocks_end = block[BLOCK_VECTORS - 1].0;
             writer.blocks.insert(tail.blocks_end, Some(Block::pack(field, space, block)?));
@@ -85,26 +87,48 @@ pub fn change_vectors(
     if tail != before {
         out.push((space.prefix(keys::TAILS).to_vec(), Some(varints(&[tail.blocks_end, tail.count]))));
     }
-    out.extend(
-        writer
-            .blocks
-            .into_iter()
-            .map(|(end, block)| (keys::numbered(&space.prefix(keys::CODES), end), block)),
-    );
-    out.extend(
-        changes
-            .after
-            .into_iter()
-            .map(|(number, vector)| (keys::numbered(&space.prefix(keys::VECTORS), number), vector)),
-    );
+    out.extend(writer.blocks.into_iter().map(|(end, block)| (space.key(keys::CODES, end), block)));
+    out.extend(changes.after.into_iter().map(|(number, vector)| (space.key(keys::VECTORS, number), vector)));
     Ok(())
 }
 
+/// The vectors of one space as they are after a command.
+#[derive(Clone, Copy)]
+pub(super) struct VectorsAfter<'a> {
+    pub store: &'a dyn Store,
+    pub space: Space,
+    /// `None` for a vector that the command deletes.
+    pub changed: &'a BTreeMap<Number, Option<Vec<u8>>>,
+}
+
+impl VectorsAfter<'_> {
+    pub fn get(&self, number: Number) -> Result<Option<Vec<u8>>> {
+        let stored = || self.store.get(&self.space.key(keys::VECTORS, number));
+        self.changed.get(&number).map_or_else(stored, |vector| Ok(vector.clone()))
+    }
+
+    /// The first `most` vectors with these numbers.
+    pub fn range(&self, numbers: RangeInclusive<Number>, most: usize) -> Result<Vec<(Number, Vec<u8>)>> {
+        let [start, end] =
+            [*numbers.start(), numbers.end() + 1].map(|number| self.space.key(keys::VECTORS, number));
+        let mut vectors = Vec::new();
+        self.store.scan(&start..&end, true, &mut |key, vector| {
+            let number = keys::number_of(key)?;
+            vectors.extend((!self.changed.contains_key(&number)).then(|| (number, vector.to_vec())));
+            Ok(if vectors.len() < most { Step::Next } else { Step::Stop })
+        })?;
+        let changed =
+            self.changed.range(numbers).filter_map(|(number, vector)| Some((*number, vector.clone()?)));
+        vectors.extend(changed.take(most));
+        vectors.sort_by_key(|(number, _)| *number);
+        vectors.truncate(most);
+        Ok(vectors)
+    }
+}
+
 struct BlockWriter<'a> {
-    store: &'a dyn Store,
+    vectors: VectorsAfter<'a>,
     field: &'a VectorField,
-    space: Space,
-    after: &'a BTreeMap<Number, Option<Vec<u8>>>,
     /// The changed blocks, by the numbers in their keys.
     blocks: BTreeMap<Number, Option<Vec<u8>>>,
 }
@@ -112,8 +136,9 @@ struct BlockWriter<'a> {
 impl BlockWriter<'_> {
     /// The stored block in which `number` belongs, with the number in its key.
     fn block_of(&self, number: Number) -> Result<Option<(Number, Vec<u8>)>> {
-        let prefix = self.space.prefix(keys::CODES);
-        let found = self.store.first(&keys::numbered(&prefix, number)..&keys::after_prefix(&prefix))?;
+        let prefix = self.vectors.space.prefix(keys::CODES);
+        let found =
+            self.vectors.store.first(&keys::numbered(&prefix, number)..&keys::after_prefix(&prefix))?;
         found.map(|(key, block)| Ok((keys::number_of(&key)?, block))).transpose()
     }
 
@@ -124,17 +149,17 @@ impl BlockWriter<'_> {
             return self.pack_again(first..=blocks_end).map(|()| blocks_end);
         };
         let block = Block::decode(&stored, self.field)?;
-        let own = self.after.range(first..=end);
+        let own = self.vectors.changed.range(first..=end);
         let changes = block.changes + own.clone().count();
         let mut codes = block.codes();
-        codes.retain(|code| !self.after.contains_key(&code.number));
+        codes.retain(|code| !self.vectors.changed.contains_key(&code.number));
         let count = codes.len() + own.clone().filter(|(_, vector)| vector.is_some()).count();
         if BLOCK_LIMITS.contains(&count) && 2 * changes <= count {
             for (number, vector) in own.filter_map(|(number, vector)| Some((*number, vector.as_ref()?))) {
-                codes.push(block.code_of(self.field, self.space, number, vector)?);
+                codes.push(block.code_of(self.field, self.vectors.space, number, vector)?);
             }
             codes.sort_by_key(|code| code.number);
-            self.blocks.insert(end, Some(block.with(&codes, changes)));
+            self.blocks.insert(end, Some(Block::encode(block.mean, &codes, changes)));
             return Ok(end);
         }
         self.blocks.insert(end, None);
@@ -146,31 +171,14 @@ impl BlockWriter<'_> {
     /// Makes blocks of about equal size, with new means, of the vectors with these numbers.
     fn pack_again(&mut self, numbers: RangeInclusive<Number>) -> Result<()> {
         let end = *numbers.end();
-        let vectors = self.vectors(numbers)?;
+        let vectors = self.vectors.range(numbers, usize::MAX)?;
         self.blocks.insert(end, None);
         let size = vectors.len().div_ceil((vectors.len() / BLOCK_VECTORS).max(1)).max(1);
         let mut blocks = vectors.chunks(size).peekable();
         while let Some(block) = blocks.next() {
             let end = if blocks.peek().is_some() { block[size - 1].0 } else { end };
-            self.blocks.insert(end, Some(Block::pack(self.field, self.space, block)?));
+            self.blocks.insert(end, Some(Block::pack(self.field, self.vectors.space, block)?));
         }
         Ok(())
-    }
-
-    /// The vectors with these numbers, after the changes.
-    fn vectors(&self, numbers: RangeInclusive<Number>) -> Result<Vec<(Number, Vec<u8>)>> {
-        let [start, end] = [*numbers.start(), numbers.end() + 1]
-            .map(|number| keys::numbered(&self.space.prefix(keys::VECTORS), number));
-        let mut vectors = Vec::new();
-        self.store.scan(&start..&end, true, &mut |key, vector| {
-            let number = keys::number_of(key)?;
-            vectors.extend((!self.after.contains_key(&number)).then(|| (number, vector.to_vec())));
-            Ok(Step::Next)
-        })?;
-        vectors.extend(
-            self.after.range(numbers).filter_map(|(number, vector)| Some((*number, vector.clone()?))),
-        );
-        vectors.sort_by_key(|(number, _)| *number);
-        Ok(vectors)
     }
 }

@@ -73,6 +73,15 @@ impl Store for SearchStore<'_> {
         Ok(self.state.get_once(&self.key(key))?)
     }
 
+    fn lend(
+        &self,
+        key: &[u8],
+        take: &mut dyn FnMut(Option<&[u8]>) -> Result<(), SearchError>,
+    ) -> Result<(), SearchError> {
+        self.keys_read.fetch_add(1, Relaxed);
+        self.state.lend(&self.key(key), take)?
+    }
+
     fn scan(&self, range: Range<&[u8]>, is_long: bool, visit: Visit<'_>) -> Result<(), SearchError> {
         self.check()?;
         let mut keys =

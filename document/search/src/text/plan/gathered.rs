@@ -83,7 +83,7 @@ impl<'s> Planner<'s> {
             Some(filter) => {
                 NumberSet::of(self.all_matches(filter, 1.0)?.into_iter().map(|(number, _)| number).collect())
             }
-            None => NumberSet::ALL,
+            None => NumberSet::all(),
         };
         let hits = target.closest(self.store, self.definition, &passing, count)?;
         let mut matches =
