@@ -10,30 +10,54 @@ from pymongo import MongoClient
 
 import servers
 from moving.sets import Client
-from search import member, pages_speed, pgvector, tenant_memory, text_speed, vector_data, vector_speed
+from search import (
+    member,
+    pages_speed,
+    pgvector,
+    tenant_memory,
+    text_speed,
+    vector_data,
+    vector_limits,
+    vector_speed,
+)
+from search.vector_data import VectorData
 from search.vector_speed import Goals
 
 # As much as PostgreSQL gets. It holds all data of a step.
 CACHE = "storage.block_cache=3GiB"
 
 
-def vectors(args: argparse.Namespace, directory: Path) -> Iterator[str]:
-    goals = Goals(build=0.1, unfiltered=1.0, filtered=0.25)
-    for model in args.models:
-        yield f"WordNet's definitions, embedded by {model}"
-        with (
-            pgvector.running(args.postgres) as postgres,
-            member.running(args.programs, directory / model, CACHE) as coffer,
-        ):
-            yield from vector_speed.run(coffer, postgres, vector_data.wordnet(model, args.embeddings), goals)
-
-
-def million(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+def _beside_pgvector(
+    args: argparse.Namespace, directory: Path, data: VectorData, goals: Goals
+) -> Iterator[str]:
     with (
         pgvector.running(args.postgres) as postgres,
         member.running(args.programs, directory, CACHE) as coffer,
     ):
-        yield from vector_speed.run(coffer, postgres, vector_data.generated(), Goals())
+        yield from vector_speed.run(coffer, postgres, data, goals)
+
+
+def vectors(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    for model in args.models:
+        yield f"WordNet's definitions, embedded by {model}"
+        goals = Goals(unfiltered=1.0 if model == "minilm" else 0.8)
+        yield from _beside_pgvector(
+            args, directory / model, vector_data.wordnet(model, args.embeddings), goals
+        )
+
+
+def small(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    data = vector_data.wordnet("minilm", args.embeddings).first(10_000)
+    yield from _beside_pgvector(args, directory, data, Goals(unfiltered=1.4, filtered=None))
+
+
+def million(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    yield from _beside_pgvector(args, directory, vector_data.generated(), Goals(unfiltered=0.7))
+
+
+def cliffs(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    with member.running(args.programs, directory, CACHE) as coffer:
+        yield from vector_limits.run(coffer, vector_data.wordnet("minilm", args.embeddings))
 
 
 def tenants(args: argparse.Namespace, directory: Path) -> Iterator[str]:
@@ -55,7 +79,15 @@ def pages(args: argparse.Namespace, directory: Path) -> Iterator[str]:
         yield from pages_speed.run(coffer)
 
 
-STEPS = {"vectors": vectors, "text": text, "pages": pages, "tenants": tenants, "million": million}
+STEPS = {
+    "vectors": vectors,
+    "small": small,
+    "cliffs": cliffs,
+    "text": text,
+    "pages": pages,
+    "tenants": tenants,
+    "million": million,
+}
 
 
 def arguments() -> argparse.Namespace:

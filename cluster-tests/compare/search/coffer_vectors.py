@@ -16,26 +16,33 @@ def _binary(vector: Vectors) -> Binary:
     return Binary(BinaryVectorDtype.FLOAT32.value + b"\0" + vector.astype("<f4").tobytes(), VECTOR_SUBTYPE)
 
 
-def load(collection: Collection[Document], vectors: Vectors) -> None:
-    for start in range(0, len(vectors), BATCH):
+def load(collection: Collection[Document], vectors: Vectors, first: int = 0, batch: int = BATCH) -> None:
+    """The ids of the documents begin with `first`."""
+    for start in range(0, len(vectors), batch):
         collection.insert_many(
             {"_id": number, "shelf": number % SHELVES, "embedding": _binary(vector)}
-            for number, vector in enumerate(vectors[start : start + BATCH], start)
+            for number, vector in enumerate(vectors[start : start + batch], first + start)
         )
 
 
-def build(collection: Collection[Document], dimensions: int) -> None:
+def build(collection: Collection[Document], dimensions: int, filter_path: str = "shelf") -> None:
     vector = {"type": "vector", "path": "embedding", "numDimensions": dimensions, "similarity": "cosine"}
-    indexes.build(collection, "vectorSearch", {"fields": [vector, {"type": "filter", "path": "shelf"}]})
+    indexes.build(collection, "vectorSearch", {"fields": [vector, {"type": "filter", "path": filter_path}]})
 
 
 def request(collection: Collection[Document], query: Vectors, shelf: int | None, candidates: int) -> bytes:
+    return filtered_request(collection, query, {} if shelf is None else {"shelf": shelf}, candidates)
+
+
+def filtered_request(
+    collection: Collection[Document], query: Vectors, conditions: Document, candidates: int
+) -> bytes:
     search = {
         "index": indexes.NAME,
         "path": "embedding",
         "queryVector": _binary(query),
         "numCandidates": candidates,
         "limit": LIMIT,
-        **({} if shelf is None else {"filter": {"shelf": shelf}}),
+        **({"filter": conditions} if conditions else {}),
     }
     return wire.aggregate(collection.database.name, collection.name, [{"$vectorSearch": search}])

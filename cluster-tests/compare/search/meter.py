@@ -63,6 +63,14 @@ def once(work: Work) -> Cost:
     return Cost(seconds / work.requests, (cpu_seconds(work.pid) - cpu_before) / work.requests)
 
 
+def until_idle(work: Work) -> Cost:
+    """As `once`, but the processor time includes the flushes and compactions that follow the work."""
+    cpu_before = cpu_seconds(work.pid)
+    seconds = once(work).seconds
+    wait_until_idle(work.pid)
+    return Cost(seconds, (cpu_seconds(work.pid) - cpu_before) / work.requests)
+
+
 def in_turns(works: Sequence[Work]) -> list[Cost]:
     """The median of each work's turns. The order alternates, so that a change of speed affects all alike."""
     costs: list[list[Cost]] = [[] for _ in works]

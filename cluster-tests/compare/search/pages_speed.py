@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import closing
 from random import Random
 
 from case import Document
@@ -22,13 +21,7 @@ FACETS = {
 
 
 def _work(member: Member, pipelines: list[list[Document]]) -> Work:
-    requests = [wire.aggregate("search", "products", pipeline) for pipeline in pipelines]
-
-    def run() -> list[bytes]:
-        with closing(wire.Connection(member.port)) as connection:
-            return [connection.send(request) for request in requests]
-
-    return Work(member.process.pid, run, len(requests))
+    return member.work([wire.aggregate("search", "products", pipeline) for pipeline in pipelines])
 
 
 def run(member: Member) -> Iterator[str]:

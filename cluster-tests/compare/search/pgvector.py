@@ -66,12 +66,17 @@ class Postgres:
     def load(self, vectors: Vectors) -> None:
         columns = f"id int PRIMARY KEY, shelf int, embedding vector({vectors.shape[1]})"
         self._connection.execute(f"CREATE TABLE items ({columns})")
-        with self._connection.cursor().copy("COPY items FROM STDIN (FORMAT BINARY)") as copy:
-            copy.set_types(["int4", "int4", "bytea"])
-            for number, vector in enumerate(vectors):
-                copy.write_row((number, number % SHELVES, _binary(vector)))
+        self.insert(vectors, 0, len(vectors))
         for statement in ("CREATE INDEX ON items (shelf)", "VACUUM ANALYZE items", "CHECKPOINT"):
             self._connection.execute(statement)
+
+    def insert(self, vectors: Vectors, first: int, batch: int) -> None:
+        """The ids of the rows begin with `first`. Each batch is a transaction."""
+        for start in range(0, len(vectors), batch):
+            with self._connection.cursor().copy("COPY items FROM STDIN (FORMAT BINARY)") as copy:
+                copy.set_types(["int4", "int4", "bytea"])
+                for number, vector in enumerate(vectors[start : start + batch], first + start):
+                    copy.write_row((number, number % SHELVES, _binary(vector)))
 
     def build(self) -> None:
         """With pgvector's defaults: `m` is 16, and `ef_construction` 64."""

@@ -26,6 +26,9 @@ class VectorData:
     def dimensions(self) -> int:
         return int(self.vectors.shape[1])
 
+    def first(self, count: int) -> "VectorData":
+        return VectorData(self.vectors[:count], self.queries)
+
     def shelves(self, is_filtered: bool) -> list[int | None]:
         """The shelf to which each query is limited."""
         return [number % SHELVES if is_filtered else None for number in range(len(self.queries))]

@@ -1,7 +1,6 @@
 """Times vector searches and the index build beside pgvector's HNSW, at equal recall."""
 
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 
@@ -17,15 +16,20 @@ RECALL = 0.98
 # The values of `ef_search` and `numCandidates` that are tried. pgvector allows at most 1,000.
 EFFORTS = (10, 15, 20, 30, 40, 50, 60, 70, 80, 100, 120, 140, 170, 200, 250, 300, 400, 500, 700, 1000)
 COFFER_EFFORTS = (*EFFORTS, 1500, 2000, 3000, 5000, 10_000)
+# So many of the vectors are inserted after the build, in batches of this size.
+LATER_INSERTS = 3000
+LATER_BATCH = 100
 
 
 @dataclass(frozen=True)
 class Goals:
     """The most that Coffer's processor time may be of pgvector's."""
 
-    build: float | None = None
-    unfiltered: float | None = None
-    filtered: float | None = None
+    unfiltered: float
+    build: float = 0.3
+    later_inserts: float = 0.15
+    # Beside the better of the graph and the B-tree.
+    filtered: float | None = 1.0
 
 
 @dataclass(frozen=True)
@@ -62,13 +66,8 @@ def _of_coffer(
 ) -> Searches:
     pairs = zip(data.queries, data.shelves(is_filtered), strict=True)
     requests = [coffer_vectors.request(collection, query, shelf, effort) for query, shelf in pairs]
-
-    def run() -> list[bytes]:
-        with closing(wire.Connection(member.port)) as connection:
-            return [connection.send(request) for request in requests]
-
-    recall = _recall([wire.ids(reply) for reply in run()], exact)
-    return Searches(effort, recall, Work(member.process.pid, run, len(requests)))
+    recall = _recall([wire.ids(reply) for reply in member.send_all(requests)], exact)
+    return Searches(effort, recall, member.work(requests))
 
 
 def _of_pgvector(
@@ -116,20 +115,33 @@ def _searches(
     our_cost, graph_cost, *tree_costs = meter.in_turns(works)
     yield meter.row(name, our_cost, graph_cost, goal)
     for tree_cost in tree_costs:
-        yield meter.row(f"{name}, beside a B-tree and exact distances", our_cost, tree_cost)
+        yield meter.row(f"{name}, beside a B-tree and exact distances", our_cost, tree_cost, goal)
 
 
 def run(member: Member, postgres: pgvector.Postgres, data: VectorData, goals: Goals) -> Iterator[str]:
     yield f"{len(data.vectors):,} vectors of {data.dimensions} dimensions: Coffer / {postgres.version()}"
     collection = member.client["search"]["items"]
     pids = (member.process.pid, postgres.pid)
-    postgres.load(data.vectors)
-    coffer_vectors.load(collection, data.vectors)
+    first, later = data.vectors[:-LATER_INSERTS], data.vectors[-LATER_INSERTS:]
+    postgres.load(first)
+    coffer_vectors.load(collection, first)
     meter.wait_until_idle(*pids)
-    ours = meter.once(Work(member.process.pid, lambda: coffer_vectors.build(collection, data.dimensions)))
-    meter.wait_until_idle(*pids)
-    theirs = meter.once(Work(postgres.pid, postgres.build))
+    ours = meter.until_idle(
+        Work(member.process.pid, lambda: coffer_vectors.build(collection, data.dimensions))
+    )
+    theirs = meter.until_idle(Work(postgres.pid, postgres.build))
     yield meter.row("build", ours, theirs, goals.build)
+    ours = meter.until_idle(
+        Work(
+            member.process.pid,
+            lambda: coffer_vectors.load(collection, later, len(first), LATER_BATCH),
+            len(later),
+        )
+    )
+    theirs = meter.until_idle(
+        Work(postgres.pid, lambda: postgres.insert(later, len(first), LATER_BATCH), len(later))
+    )
+    yield meter.row("a later insert", ours, theirs, goals.later_inserts)
     postgres.prepare()
     meter.wait_until_idle(*pids)
     yield from _searches(member, collection, postgres, data, False, goals.unfiltered)
