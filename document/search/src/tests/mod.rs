@@ -365,7 +365,7 @@ fn each_planted_bug_is_found() {
         (Bug::SearchSplitForgetsHomes, "partitions_stay_intact_under_random_writes"),
         (Bug::SearchSkipsPatches, "a_placed_vector_is_found_as_soon_as_it_is_written"),
         (Bug::SearchSkipsUnplaced, "an_index_serves_while_its_vectors_are_placed"),
-        (Bug::SearchSplitsUnevenly, "equal_vectors_fill_their_partitions"),
+        (Bug::SearchSplitsUnevenly, "a_split_of_equal_vectors_leaves_each_half_a_fifth"),
         (Bug::SearchNeverMerges, "partitions_are_merged_after_deletions"),
         (Bug::SearchReadsFixedPartitions, "a_filter_for_another_topic_loses_no_recall"),
         (Bug::SearchFiltersAfterStop, "a_filter_for_another_topic_loses_no_recall"),

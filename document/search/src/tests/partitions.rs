@@ -104,6 +104,18 @@ fn equal_vectors_fill_their_partitions() {
 }
 
 #[test]
+fn a_split_of_equal_vectors_leaves_each_half_a_fifth() {
+    let sizes = Sizes { min_documents: 1, ..Sizes::USUAL };
+    let documents = (0..sizes.max_codes + sizes.batch).map(|_| doc! { "v": [1, 2, 3] });
+    let index = Index::of_vectors(3, "cosine").sized(sizes).with(documents);
+    let homes = index.keys.values.iter().filter(|(key, _)| key[0] == keys::HOMES);
+    let mut partitions = Vec::from_iter(homes.map(|(_, partition)| partition));
+    partitions.sort();
+    let counts = Vec::from_iter(partitions.chunk_by(|first, second| first == second).map(<[_]>::len));
+    assert!(counts.len() == 4 && counts.iter().all(|count| *count >= sizes.max_codes / 5), "{counts:?}");
+}
+
+#[test]
 fn partitions_are_merged_after_deletions() {
     let random = &mut seeded();
     let vectors = Embedder::new(random).vectors(random, 3000, 0.0);
