@@ -9,7 +9,7 @@
 # tenant whose key has two versions, with a converted database. If it can erase tenants, it gets an erased one, and one with a
 # managed key. If it has search, it gets both kinds of search index, with the answers of searches. If it has a ledger of
 # places, it gets an attested former store, and a user's customData. If PROGRAMS is a chaos build that has shared backlog files,
-# it gets such a file.
+# it gets such a file. With WITH_PARTITIONS=1, it gets a vector index that is large enough for partitions, and so a larger directory.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -148,6 +148,19 @@ if coffer run-command shop '{"listSearchIndexes": "orders"}'; then
         {"definition": {"analyzer": "lucene.english", "mappings": {"dynamic": true}}},
         {"name": "near", "type": "vectorSearch", "definition": {"fields": [
             {"type": "vector", "path": "v", "numDimensions": 3, "similarity": "euclidean"}, {"type": "filter", "path": "odd"}]}}]}'
+fi
+if [[ ${collections[*]} == *shop.passages* && -n ${WITH_PARTITIONS:-} ]]; then
+    collections+=(points.documents)
+    # An index gets partitions from 32,768 documents on. The last documents have the vectors, which are enough for several splits.
+    { seq -f '{"_id": %.0f}' 1 32768; for number in $(seq 40001 41000); do
+        printf '{"_id": %d, "v": [%d, %d]}\n' "$number" $((number % 37)) $((number % 101))
+    done; } >"$work/points"
+    coffer import points.documents "$work/points"
+    coffer search-index create points.documents '{"fields": [{"type": "vector", "path": "v", "numDimensions": 2, "similarity": "euclidean"}]}'
+    # The partitions get patches.
+    coffer update points.documents '{"_id": {"$gt": 40990}}' '{"$set": {"v.0": 50}}' --many
+    asked='{"aggregate":"documents","pipeline":[{"$vectorSearch":{"index":"default","path":"v","queryVector":[44,90],"limit":5,"numCandidates":50}}],"cursor":{}}'
+    echo "points $asked $(coffer run-command points "$asked" | tr -d '\n')" >>"$work/answers.txt"
 fi
 coffer insert gone.documents '{"_id": 1}'
 coffer db drop gone --yes

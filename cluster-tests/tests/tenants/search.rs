@@ -8,7 +8,7 @@ use bson::{Binary, Document, doc, spec::BinarySubtype};
 use coffer_client::tenants::TenantState;
 use coffer_client::{Client, ClientOptions, Database, Isolation};
 use coffer_cluster_tests::mongo_connection::MongoConnection;
-use coffer_cluster_tests::wait_for;
+use coffer_cluster_tests::{Cluster, wait_for};
 use coffer_testkit::seeded;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -21,13 +21,18 @@ use crate::key_services::back_up;
 const DATABASE: &str = "acme_library";
 const DIMENSIONS: usize = 16;
 
-/// Creates the indexes `NAME_words` and `NAME_vectors`, and waits until all are built.
-async fn create_indexes(database: &Database, name: &str) -> anyhow::Result<()> {
+/// The index `NAME_vectors`.
+fn vector_index(name: &str) -> Document {
     let vector =
         doc! { "type": "vector", "path": "v", "numDimensions": DIMENSIONS as i32, "similarity": "euclidean" };
+    doc! { "name": format!("{name}_vectors"), "type": "vectorSearch", "definition": { "fields": [vector] } }
+}
+
+/// Creates the indexes `NAME_words` and `NAME_vectors`, and waits until all are built.
+async fn create_indexes(database: &Database, name: &str) -> anyhow::Result<()> {
     let indexes = vec![
         doc! { "name": format!("{name}_words"), "definition": { "mappings": { "dynamic": true } } },
-        doc! { "name": format!("{name}_vectors"), "type": "vectorSearch", "definition": { "fields": [vector] } },
+        vector_index(name),
     ];
     database.run_command(&doc! { "createSearchIndexes": "c", "indexes": indexes }).await?;
     until_built(database).await
@@ -170,14 +175,13 @@ async fn assert_like_brute_force(database: &Database, word: &str) -> anyhow::Res
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_leader() -> anyhow::Result<()> {
-    let random = &mut seeded();
-    let mut cluster = builder("search-kills").start().await?;
-    create(&cluster, "acme").await?;
-    insert(&cluster, DATABASE, (0..3000).map(|id| random_document(random, id)).collect()).await?;
+/// Kills the leader three times while two clients make random writes. `before_kill` gets the number of each round.
+async fn kill_leaders_beside_writes(
+    cluster: &mut Cluster,
+    random: &mut impl Rng,
+    before_kill: impl AsyncFn(i32) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let client = cluster.client()?;
-    let database = client.database(DATABASE);
     let is_done = AtomicBool::new(false);
     let written = [0, 0].map(AtomicU64::new);
     let progress = async || {
@@ -190,16 +194,9 @@ async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_lea
         .await
     };
     let kills = async {
-        create_indexes(&database, "old").await?;
         for round in 0..3 {
             progress().await?;
-            // A build is under way at each kill.
-            let definition = doc! { "mappings": { "dynamic": true }, "numPartitions": round + 1 };
-            database
-                .run_command(
-                    &doc! { "updateSearchIndex": "c", "name": "old_words", "definition": definition },
-                )
-                .await?;
+            before_kill(round).await?;
             let leader = cluster.leader().await?;
             cluster.member_mut(leader).kill();
             progress().await?;
@@ -215,7 +212,26 @@ async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_lea
         is_done.store(true, Relaxed);
         result
     };
-    tokio::join!(kills, first, second).0?;
+    tokio::join!(kills, first, second).0
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_leader() -> anyhow::Result<()> {
+    let random = &mut seeded();
+    let mut cluster = builder("search-kills").start().await?;
+    create(&cluster, "acme").await?;
+    insert(&cluster, DATABASE, (0..3000).map(|id| random_document(random, id)).collect()).await?;
+    let database = cluster.client()?.database(DATABASE);
+    kill_leaders_beside_writes(&mut cluster, random, async |round| {
+        if round == 0 {
+            create_indexes(&database, "old").await?;
+        }
+        // A build is under way at each kill.
+        let definition = doc! { "mappings": { "dynamic": true }, "numPartitions": round + 1 };
+        let update = doc! { "updateSearchIndex": "c", "name": "old_words", "definition": definition };
+        Ok(database.run_command(&update).await.map(drop)?)
+    })
+    .await?;
 
     create_indexes(&database, "fresh").await?;
     let mut found = 0;
@@ -233,6 +249,36 @@ async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_lea
         assert_like_brute_force(&database, word).await?;
     }
     assert!(found >= 196, "{found} of the 200 closest");
+    run(&cluster, &["validate", &format!("{DATABASE}.c")]).await?;
+    assert_equal(&mut cluster, DATABASE).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn partitions_stay_whole_through_writes_and_kills_of_the_leader() -> anyhow::Result<()> {
+    // An index gets partitions from 32,768 documents on.
+    const DOCUMENTS: i32 = 44_000;
+    let random = &mut seeded();
+    let mut cluster = builder("search-partitions").start().await?;
+    create(&cluster, "acme").await?;
+    let database = cluster.client()?.database(DATABASE);
+    database.run_command(&doc! { "create": "c" }).await?;
+    database.run_command(&doc! { "createSearchIndexes": "c", "indexes": [vector_index("own")] }).await?;
+    // The vectors after the 32,768th only begin to place the earlier ones, so the kills interrupt that work.
+    for first in (0..DOCUMENTS).step_by(1000) {
+        let documents = (first..first + 1000).map(|id| doc! { "_id": id, "v": random_vector(random) });
+        insert(&cluster, DATABASE, documents.collect()).await?;
+    }
+    kill_leaders_beside_writes(&mut cluster, random, async |_| Ok(())).await?;
+
+    let mut found = 0;
+    for _ in 0..50 {
+        let vector = random_vector(random);
+        let exact = rows(&database, &closest("own", &vector, true)).await?;
+        let approximate = rows(&database, &closest("own", &vector, false)).await?;
+        found += approximate.iter().filter(|row| exact.contains(row)).count();
+    }
+    assert!(found >= 490, "{found} of the 500 closest");
     run(&cluster, &["validate", &format!("{DATABASE}.c")]).await?;
     assert_equal(&mut cluster, DATABASE).await?;
     cluster.finish()

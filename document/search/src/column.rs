@@ -62,7 +62,7 @@ impl<'s> Column<'s> {
             )
             .into());
         }
-        Cursor::open(store, &keys::field(scope, path, role, "")).map(Self)
+        Cursor::open_column(store, &keys::field(scope, path, role, "")).map(Self)
     }
 
     /// The number of its documents.

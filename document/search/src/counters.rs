@@ -24,7 +24,7 @@ impl Totals {
     /// # Errors
     /// The store fails, or the record is damaged.
     pub fn read(store: &dyn Store) -> Result<Self> {
-        let [documents, unfit, last_number] = read_varints(store.get_often(keys::TOTALS)?.as_deref())?;
+        let [documents, unfit, last_number] = read_varints(store.lend(keys::TOTALS)?.as_deref())?;
         Ok(Self { documents, unfit, last_number })
     }
 

@@ -15,6 +15,7 @@
 //! | `analysis`, `grams`, `value`, `entries` | what a document adds to an index |
 //! | `difference`, `update`, `verify` | changes an index, and compares it with its documents |
 //! | `keys`, `postings`, `column` | the layout, the lists of documents that have a term, and the values of each document |
+//! | `listing` | finds the blocks of columns and codes in the store's cache |
 //! | `vector` | `$vectorSearch` |
 //! | `text` | `$search` and `$searchMeta` |
 
@@ -30,6 +31,7 @@ mod entries;
 mod error;
 mod grams;
 mod keys;
+mod listing;
 mod numbers;
 mod options;
 mod postings;
@@ -47,6 +49,7 @@ pub use counters::Totals;
 pub use definition::{Definition, IndexKind};
 pub use difference::Difference;
 pub use error::SearchError;
+pub use listing::Listing;
 pub use ranking::{Hit, record_key};
 pub use store::{KeyChanges, Step, Store, Visit};
 pub use text::{TextQuery, TextSearch, WantedMetadata};

@@ -2,6 +2,8 @@
 
 use std::{cmp::Ordering, collections::BinaryHeap};
 
+use coffer_memory::SharedBytes;
+
 use crate::{
     Number, Store,
     error::{Result, SearchError},
@@ -40,9 +42,9 @@ impl Eq for Hit {}
 ///
 /// # Errors
 /// The store fails, or the index is damaged.
-pub fn record_key(store: &dyn Store, hit: Hit) -> Result<Vec<u8>> {
+pub fn record_key(store: &dyn Store, hit: Hit) -> Result<SharedBytes> {
     let key = keys::numbered(&[keys::RECORD_KEYS], hit.number);
-    store.get_often(&key)?.ok_or(SearchError::Damaged("an entry has no document"))
+    store.lend(&key)?.ok_or(SearchError::Damaged("an entry has no document"))
 }
 
 /// The best of the hits that it has been offered.

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use coffer_memory::SharedBytes;
+
 use crate::error::Result;
 
 /// New values of keys; `None` deletes one. No key occurs twice.
@@ -28,11 +30,17 @@ pub trait Store: Sync {
     /// The store fails.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>>;
 
-    /// Passes the value of a key to `take`, which may read other keys. The store may keep the value in a cache, for the next search.
+    /// The value of a key that many searches read. The store may share the value with a cache.
     ///
     /// # Errors
-    /// The store or `take` fails.
-    fn lend(&self, key: &[u8], take: &mut dyn FnMut(Option<&[u8]>) -> Result<()>) -> Result<()>;
+    /// The store fails.
+    fn lend(&self, key: &[u8]) -> Result<Option<SharedBytes>>;
+
+    /// The result of [`Listing::scan`](crate::Listing::scan) for `prefix`. The store may share the listing with a cache.
+    ///
+    /// # Errors
+    /// The store fails.
+    fn list(&self, prefix: &[u8]) -> Result<SharedBytes>;
 
     /// Visits the keys in `range` in order. A scan that `is_long` should not fill a cache.
     ///
@@ -57,16 +65,6 @@ pub trait Store: Sync {
 }
 
 impl dyn Store + '_ {
-    /// The value of a key that many searches read.
-    pub(crate) fn get_often(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let mut copy = None;
-        self.lend(key, &mut |value| {
-            copy = value.map(<[u8]>::to_vec);
-            Ok(())
-        })?;
-        Ok(copy)
-    }
-
     /// The first key in `range`, with its value.
     pub(crate) fn first(&self, range: Range<&[u8]>) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
         let mut first = None;

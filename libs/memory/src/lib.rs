@@ -26,6 +26,7 @@ mod meter;
 mod pool;
 mod processors;
 mod scope;
+mod shared_bytes;
 
 pub use account::{Account, Mode, Shortage};
 pub use allocator::CountingAllocator;
@@ -34,3 +35,4 @@ pub use consumer::Consumer;
 pub use meter::{Bill, Meter, TenantCost};
 pub use pool::{Pool, Portion};
 pub use scope::{adopt, check, current, exempt, held, is_large, is_scarce, reserve, shortage};
+pub use shared_bytes::SharedBytes;

@@ -181,6 +181,11 @@ impl Key {
         numbered(b'j', index.0, &[])
     }
 
+    /// The part of `key` after [`Key::search_entries`]; `None` if the key belongs to no search index.
+    pub fn within_search_index(key: &[u8]) -> Option<&[u8]> {
+        key.strip_prefix(Self::SEARCH_ENTRIES)?.get(size_of::<IndexId>()..)
+    }
+
     /// The collection of a key that starts with its id.
     pub fn collection_of(key: &[u8]) -> Option<CollectionId> {
         key.get(1..5)?.try_into().ok().map(u32::from_be_bytes).map(CollectionId)

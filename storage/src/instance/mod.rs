@@ -47,7 +47,6 @@ pub use loader::Loader;
 pub use open_db::{OpenDb, Remains, RemainsCell};
 pub use opener::{OpenKind, Opener};
 pub use pinned::Pinned;
-pub use record_cache::CachedValue;
 pub use scan_helpers::ScanHelpers;
 pub use shared_files::{SharedFileWriter, SharedFiles, SharedRange};
 pub use tenant_key::{DatabaseKeys, HeldKey, TenantHalf, half_version};

@@ -1,6 +1,8 @@
 //! Records that were read by their keys. RocksDB needs microseconds to find one even in cached blocks, and its own row
 //! cache doesn't work with deleted ranges.
 //!
+//! The cache also keeps the [listings](Listing) of search indexes, each as a record whose key is the prefix of the listed keys.
+//!
 //! Invariant: no write after the version `since` of a cached record has changed it, unless that version is before
 //! `cleared`. Versions are named by their `writes_end`.
 
@@ -13,6 +15,8 @@ use std::{
 };
 
 use ahash::RandomState;
+use coffer_memory::SharedBytes;
+use coffer_search::Listing;
 use parking_lot::{Mutex, MutexGuard};
 use quick_cache::{Weighter, unsync::Cache};
 
@@ -63,17 +67,6 @@ struct Record {
     exists: bool,
     key_len: usize,
     key_and_value: Arc<[u8]>,
-}
-
-/// A value that the cache has lent.
-pub struct CachedValue(Arc<[u8]>, usize);
-
-impl std::ops::Deref for CachedValue {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        &self.0[self.1..]
-    }
 }
 
 struct ByBytes;
@@ -140,7 +133,7 @@ impl CachedRecords {
     }
 
     /// The same without a copy.
-    pub fn lend(&self, key: &[u8], version: u64) -> Option<Option<CachedValue>> {
+    pub fn lend(&self, key: &[u8], version: u64) -> Option<Option<SharedBytes>> {
         let cleared = self.cleared[kind_of(key)?].load(Ordering::Acquire);
         let (hash, shard) = self.locate(key);
         let record = shard.get(&hash)?;
@@ -149,7 +142,8 @@ impl CachedRecords {
         let cached = &record.key_and_value[..record.key_len];
         let is_valid =
             (cleared..=version).contains(&record.since) && record.owner == self.owner && cached == key;
-        is_valid.then(|| record.exists.then(|| CachedValue(record.key_and_value.clone(), record.key_len)))
+        is_valid
+            .then(|| record.exists.then(|| SharedBytes::new(record.key_and_value.clone(), record.key_len)))
     }
 
     /// Keeps the value that `key` has in `version`, unless it may have changed since.
@@ -186,6 +180,7 @@ impl CachedRecords {
         }
         coffer_memory::exempt(|| {
             for (key, value) in changes.keys().filter(|(key, _)| kind_of(key).is_some()) {
+                self.update_listing(key, value.is_some(), version);
                 let (hash, mut shard) = self.locate(key);
                 self.group(hash).store(version, Ordering::Relaxed);
                 if !is_worth_keeping(MAX_BYTES, key, value.as_deref()) {
@@ -195,6 +190,20 @@ impl CachedRecords {
                 }
             }
         });
+    }
+
+    /// Removes the listing that covers `key`, unless the listing already says that the key `exists`, or that the key is absent.
+    fn update_listing(&self, key: &[u8], exists: bool, version: u64) {
+        if !Key::within_search_index(key).is_some_and(Listing::covers) {
+            return;
+        }
+        let (hash, mut shard) = self.locate(Listing::prefix_of(key));
+        self.group(hash).store(version, Ordering::Relaxed);
+        let is_outdated =
+            |record: &Record| Listing::new(&record.key_and_value[record.key_len..]).has(key) != exists;
+        if shard.peek(&hash).is_some_and(is_outdated) {
+            shard.remove(&hash);
+        }
     }
 
     fn record(&self, key: &[u8], value: Option<&[u8]>, since: u64) -> Record {
@@ -228,11 +237,12 @@ fn is_worth_keeping(max_bytes: usize, key: &[u8], value: Option<&[u8]>) -> bool 
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, BTreeSet};
 
     use rand::RngExt;
 
     use super::*;
+    use crate::instance::IndexId;
 
     #[test]
     fn every_version_reads_its_own_values() {
@@ -273,6 +283,48 @@ mod tests {
             }
         }
         assert!(hits > 20_000, "{hits}");
+    }
+
+    #[test]
+    fn every_version_reads_its_own_listing() {
+        let mut random = coffer_testkit::seeded();
+        let records = CachedRecords::new(&RecordCache::new(1 << 20));
+        let index = Key::search_entries(IndexId(7));
+        let block_key = |number: u64| [&index[..], b"c\0\x27", &number.to_be_bytes()].concat();
+        let prefix = Listing::prefix_of(&block_key(0)).to_vec();
+        let mut versions = vec![BTreeSet::new()];
+        let mut hits = 0;
+        for version in 1..5000 {
+            let mut changes = Changes::default();
+            let mut blocks = versions[version - 1].clone();
+            let key = block_key(random.random_range(0..10));
+            match random.random_range(0..100) {
+                0 => {
+                    blocks.clear();
+                    changes.delete_range(index.clone(), Key::after_prefix(&index));
+                }
+                1..10 => {
+                    blocks.remove(&key);
+                    changes.delete(key);
+                }
+                _ => {
+                    blocks.insert(key.clone());
+                    changes.put(key, version.to_string());
+                }
+            }
+            records.update(&changes, version as u64);
+            versions.push(blocks);
+            let read = version.saturating_sub(random.random_range(0..4));
+            let stored = Vec::from_iter(versions[read].iter().flat_map(|key| Listing::entry_of(key)));
+            match records.get(&prefix, read as u64) {
+                None => records.fill_for_lending(&prefix, Some(&stored), read as u64),
+                Some(cached) => {
+                    assert_eq!(cached, Some(stored));
+                    hits += 1;
+                }
+            }
+        }
+        assert!(hits > 1000, "rewritten blocks must leave their listing in the cache: {hits}");
     }
 
     #[test]

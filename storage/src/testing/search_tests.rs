@@ -258,6 +258,44 @@ fn a_large_vector_index_of_release_0_3_serves_until_it_has_partitions() {
     texts.assert_valid();
 }
 
+#[test]
+fn facets_and_vectors_follow_writes_that_add_and_remove_cached_blocks() {
+    let random = &mut seeded();
+    let document = |id: i32| doc! { "_id": id, "brand": format!("b{}", id % 3), "v": [id, 0] };
+    let mut texts = Texts::new(&[document(0)]);
+    let database = texts.database;
+    let vector = doc! { "type": "knnVector", "dimensions": 2, "similarity": "euclidean" };
+    let definition = doc! { "mappings": { "fields": { "brand": { "type": "token" }, "v": vector } } };
+    assert_eq!(texts.try_define(SearchIndexChange::Create, "default", &definition).error, None);
+    for first in (1..9000).step_by(900) {
+        texts.node.run(insert(database, "c", &Vec::from_iter((first..first + 900).map(document))));
+        let start = random.random_range(0..first);
+        let removal = delete(database, "c", doc! { "_id": { "$gte": start, "$lt": start + 600 } });
+        texts.node.run(Action::Delete(DeleteDocuments { multi: true, ..removal }));
+
+        let by_index = vec![
+            doc! { "$searchMeta": { "facet": { "facets": { "all": { "type": "string", "path": "brand" } } } } },
+            doc! { "$unwind": "$facet.all.buckets" },
+            doc! { "$replaceWith": "$facet.all.buckets" },
+        ];
+        let by_documents = vec![
+            doc! { "$group": { "_id": "$brand", "count": { "$sum": 1_i64 } } },
+            doc! { "$sort": { "count": -1, "_id": 1 } },
+        ];
+        assert_eq!(texts.aggregate(by_index).unwrap(), texts.aggregate(by_documents).unwrap());
+        for target in [start + 200, first + 650] {
+            let [exact, approximate] =
+                [doc! { "exact": true }, doc! { "numCandidates": 20 }].map(|mut stage| {
+                    stage.extend(
+                        doc! { "index": "default", "path": "v", "queryVector": [target, 0], "limit": 1 },
+                    );
+                    texts.aggregate(vec![doc! { "$vectorSearch": stage }]).unwrap()
+                });
+            assert_eq!(approximate, exact);
+        }
+    }
+}
+
 /// A document with so many words that no other has.
 fn with_own_words(id: i32, count: i32) -> Document {
     doc! { "_id": id, "text": String::from_iter((0..count).map(|word| format!("w0 d{id}w{word} "))) }

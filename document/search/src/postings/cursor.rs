@@ -2,14 +2,19 @@
 
 use std::{collections::VecDeque, ops::Range};
 
+use coffer_memory::SharedBytes;
+
 use super::{Head, Postings, Skips};
-use crate::{Number, Step, Store, error::Result, keys};
+use crate::{Number, Step, Store, error::Result, keys, listing::BlockFinder};
 
 /// The position of a cursor after its last posting.
 pub const END: Number = Number::MAX;
 
 /// The most blocks that are read at once. Beginning a scan takes as long as reading about ten.
 const MAX_BATCH: usize = 64;
+
+/// A posting of a column with one number or one short string has about so many bytes.
+const COLUMN_POSTING_BYTES: u64 = 12;
 
 /// A position in a posting list.
 pub struct Cursor<'s> {
@@ -20,11 +25,13 @@ pub struct Cursor<'s> {
     pub length: u64,
     blocks_end: Number,
     /// The postings of the head, until they are reached.
-    head: Option<Vec<u8>>,
-    /// The next blocks, each with the number in its key.
-    ahead: VecDeque<(Number, Vec<u8>)>,
+    head: Option<SharedBytes>,
+    /// Looks up the blocks of a column. Without a finder, the cursor scans the blocks in batches.
+    finder: Option<BlockFinder<'s>>,
+    /// The rest of the last batch of blocks, each with the number in its key.
+    ahead: VecDeque<(Number, SharedBytes)>,
     batch: usize,
-    block: Vec<u8>,
+    block: SharedBytes,
     block_end: Number,
     skips: Skips,
     /// Where the payload of the current posting is in the block. The next posting follows it.
@@ -39,6 +46,14 @@ impl<'s> Cursor<'s> {
         Ok(Some(Self::of_head(store, list, Head::decode(&head)?)))
     }
 
+    /// As [`Cursor::open`], for a column. Many searches read the same column, so its head and its blocks come from the store's cache.
+    pub fn open_column(store: &'s dyn Store, list: &[u8]) -> Result<Option<Self>> {
+        let Some(head) = store.lend(&keys::key(keys::HEADS, list))? else { return Ok(None) };
+        let cursor = Self::of_head(store, list, Head::decode(&head)?);
+        let bytes = cursor.length.saturating_mul(COLUMN_POSTING_BYTES);
+        Ok(Some(Self { finder: BlockFinder::new(store, &cursor.prefix, cursor.blocks_end, bytes), ..cursor }))
+    }
+
     /// Before the first posting of the list with this `head`.
     pub(super) fn of_head(store: &'s dyn Store, list: &[u8], head: Head<'_>) -> Self {
         Self {
@@ -46,10 +61,11 @@ impl<'s> Cursor<'s> {
             prefix: keys::blocks_of(list),
             length: head.length,
             blocks_end: head.blocks_end,
-            head: Some(head.postings.to_vec()),
+            head: Some(head.postings.into()),
+            finder: None,
             ahead: VecDeque::new(),
             batch: 8,
-            block: Vec::new(),
+            block: SharedBytes::default(),
             block_end: 0,
             skips: Skips::default(),
             payload: 0..0,
@@ -61,20 +77,21 @@ impl<'s> Cursor<'s> {
     #[inline]
     pub fn advance(&mut self, target: Number) -> Result<Number> {
         while self.number < target {
-            if target > self.block_end || self.payload.end == self.block.len() {
+            let block = &self.block[..];
+            if target > self.block_end || self.payload.end == block.len() {
                 self.next_block(target)?;
                 continue;
             }
-            let skip = self.skips.pass(&self.block, target).filter(|(number, _)| *number > self.number);
+            let skip = self.skips.pass(block, target).filter(|(number, _)| *number > self.number);
             let (number, start) = skip.unwrap_or((self.number, self.payload.end));
-            let mut postings = Postings { rest: &self.block[start..], number };
+            let mut postings = Postings { rest: &block[start..], number };
             let length = loop {
                 let (number, payload) = postings.read()?;
                 if number >= target || postings.rest.is_empty() {
                     break payload.len();
                 }
             };
-            let end = self.block.len() - postings.rest.len();
+            let end = block.len() - postings.rest.len();
             self.payload = end - length..end;
             self.number = postings.number;
         }
@@ -91,18 +108,12 @@ impl<'s> Cursor<'s> {
     #[cold]
     fn next_block(&mut self, target: Number) -> Result<()> {
         let target = target.max(self.block_end.saturating_add(1));
-        let passed = self.ahead.partition_point(|(end, _)| *end < target);
-        self.ahead.drain(..passed);
-        if self.ahead.is_empty() && target <= self.blocks_end {
-            let range = keys::numbered(&self.prefix, target)..keys::after_prefix(&self.prefix);
-            self.store.scan(&range.start..&range.end, false, &mut |key, block| {
-                self.ahead.push_back((keys::number_of(key)?, block.to_vec()));
-                Ok(if self.ahead.len() < self.batch { Step::Next } else { Step::Stop })
-            })?;
-            self.batch = MAX_BATCH.min(2 * self.batch);
-        }
+        let block = match &mut self.finder {
+            Some(finder) => finder.block_from(target)?,
+            None => self.scanned_block_from(target)?,
+        };
         self.payload = 0..0;
-        match self.ahead.pop_front().or_else(|| self.head.take().map(|head| (END, head))) {
+        match block.or_else(|| self.head.take().map(|head| (END, head))) {
             Some((end, block)) => {
                 self.number = 0;
                 self.block_end = end;
@@ -113,5 +124,20 @@ impl<'s> Cursor<'s> {
             None => self.number = END,
         }
         Ok(())
+    }
+
+    /// The first block that can have `target`, with the number in its key. Scans another batch if the last one ends before `target`.
+    fn scanned_block_from(&mut self, target: Number) -> Result<Option<(Number, SharedBytes)>> {
+        let passed = self.ahead.partition_point(|(end, _)| *end < target);
+        self.ahead.drain(..passed);
+        if self.ahead.is_empty() && target <= self.blocks_end {
+            let range = keys::numbered(&self.prefix, target)..keys::after_prefix(&self.prefix);
+            self.store.scan(&range.start..&range.end, false, &mut |key, block| {
+                self.ahead.push_back((keys::number_of(key)?, block.into()));
+                Ok(if self.ahead.len() < self.batch { Step::Next } else { Step::Stop })
+            })?;
+            self.batch = MAX_BATCH.min(2 * self.batch);
+        }
+        Ok(self.ahead.pop_front())
     }
 }

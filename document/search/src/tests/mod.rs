@@ -5,6 +5,7 @@ mod brute_force;
 mod changes;
 mod format;
 mod limits;
+mod listings;
 mod more_operators;
 mod operators;
 mod partitions;
@@ -21,13 +22,14 @@ use std::{
 };
 
 use bson::{Bson, Document, doc};
+use coffer_memory::SharedBytes;
 use coffer_testkit::planted::{Bug, assert_found};
 use rand::{Rng, RngExt};
 
 use crate::{
-    Definition, Difference, DocumentChange, Format, Hit, IndexKind, SearchError, Step, Store, TextQuery,
-    TextSearch, Totals, VectorQuery, Verifier, Visit, WantedMetadata, error::Result, keys, record_key,
-    update, vector::Sizes,
+    Definition, Difference, DocumentChange, Format, Hit, IndexKind, Listing, SearchError, Step, Store,
+    TextQuery, TextSearch, Totals, VectorQuery, Verifier, Visit, WantedMetadata, error::Result, keys,
+    record_key, update, vector::Sizes,
 };
 
 #[derive(Default)]
@@ -35,7 +37,7 @@ struct Keys {
     values: BTreeMap<Vec<u8>, Vec<u8>>,
     lookups: AtomicUsize,
     partitions_read: AtomicUsize,
-    blocks_scanned: AtomicUsize,
+    blocks_read: AtomicUsize,
     written_bytes: usize,
     checks: AtomicUsize,
     /// The documents of the collection `synonyms`.
@@ -44,20 +46,28 @@ struct Keys {
 
 impl Store for Keys {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        <dyn Store>::get_often(self, key)
+        Ok(self.lend(key)?.map(|value| value.to_vec()))
     }
 
-    fn lend(&self, key: &[u8], take: &mut dyn FnMut(Option<&[u8]>) -> Result<()>) -> Result<()> {
-        self.lookups.fetch_add(1, Relaxed);
+    fn lend(&self, key: &[u8]) -> Result<Option<SharedBytes>> {
+        let counter = if key[0] == keys::CODES { &self.blocks_read } else { &self.lookups };
+        counter.fetch_add(1, Relaxed);
         self.partitions_read.fetch_add(usize::from(key[0] == keys::PARTITIONS), Relaxed);
-        take(self.values.get(key).map(|value| &value[..]))
+        Ok(self.values.get(key).map(|value| value[..].into()))
+    }
+
+    // This store stands for one whose cache has all listings, so a listing counts as no read.
+    fn list(&self, prefix: &[u8]) -> Result<SharedBytes> {
+        let keys = self.values.range(prefix.to_vec()..keys::after_prefix(prefix)).map(|(key, _)| key);
+        let keys = keys.inspect(|key| assert!(Listing::covers(key) && Listing::prefix_of(key) == prefix));
+        Ok(Vec::from_iter(keys.flat_map(|key| Listing::entry_of(key)))[..].into())
     }
 
     fn scan(&self, range: Range<&[u8]>, _: bool, visit: Visit<'_>) -> Result<()> {
         let from = |start: Vec<u8>| self.values.range(start..).take_while(|(key, _)| &key[..] < range.end);
         let mut rest = from(range.start.to_vec());
         while let Some((key, value)) = rest.next() {
-            self.blocks_scanned.fetch_add(usize::from(key[0] == keys::CODES), Relaxed);
+            self.blocks_read.fetch_add(usize::from(key[0] == keys::CODES), Relaxed);
             match visit(key, value)? {
                 Step::Next => {}
                 Step::SkipTo(later) => rest = from(later),

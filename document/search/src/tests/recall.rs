@@ -217,8 +217,8 @@ fn a_narrow_filter_reads_only_the_blocks_with_its_documents() {
     let index = topics.index(random, empty("cosine", Sizes::USUAL), 20_000, |id| id % TOPICS);
     let ranges = [3000, 15_000].map(|start| doc! { "year": { "$gte": start, "$lt": start + 300 } });
     let filter = doc! { "$or": ranges.to_vec() };
-    index.keys.blocks_scanned.store(0, Relaxed);
+    index.keys.blocks_read.store(0, Relaxed);
     assert!(recall(&index, &topics.queries(random, 10), &filter, 10) >= 0.98);
-    let blocks = index.keys.blocks_scanned.load(Relaxed);
+    let blocks = index.keys.blocks_read.load(Relaxed);
     assert!(blocks <= 10 * 6, "{blocks}");
 }

@@ -33,7 +33,7 @@ const GROUP: usize = 32;
 
 /// A stored block.
 pub struct Block<'a> {
-    /// How many vectors have entered or left it since its mean was taken.
+    /// How many vectors have entered or left the block since the mean was taken.
     pub changes: usize,
     pub(super) mean: &'a [Encoded],
     numbers: &'a [[u8; 8]],
@@ -51,7 +51,7 @@ pub struct Code {
     words: Vec<u64>,
 }
 
-/// A query as the codes around one mean see it. A scan reuses the memory from block to block.
+/// A query, prepared for the codes around one mean. A scan reuses the memory from block to block.
 #[derive(Default)]
 pub struct Scratch {
     query: RoundedQuery,
@@ -126,7 +126,7 @@ impl<'a> Block<'a> {
         (0..self.count()).map(code).collect()
     }
 
-    /// The code that a stored vector has around its mean.
+    /// The code that a stored vector has around the block's mean.
     pub fn code_of(&self, field: &VectorField, space: Space, number: Number, vector: &[u8]) -> Result<Code> {
         Ok(Code::new(field, self.mean, number, &rotated(field.prepared(space.element, vector)?)))
     }
@@ -158,7 +158,7 @@ impl<'a> Block<'a> {
         Self::encode(&mean, &Vec::from_iter(codes), 0)
     }
 
-    /// Offers the estimates of its `passing` vectors that have numbers from `first` on. The block's numbers must ascend.
+    /// Offers the estimates of the block's `passing` vectors that have numbers from `first` on. The block's numbers must ascend.
     pub(super) fn offer_passing(
         &self,
         (field, query): (&VectorField, &[f32]),

@@ -31,7 +31,7 @@ pub enum Filter {
 /// The documents that pass a filter.
 pub struct Passing {
     pub set: NumberSet,
-    /// Otherwise the set has more than those.
+    /// If false, the set also has documents that don't pass.
     pub is_exact: bool,
 }
 

@@ -12,7 +12,7 @@ pub type Encoded = [u8; 4];
 /// The bits to which a query's elements are rounded. With three, the rounding adds a fifteenth to the error of the codes.
 const QUERY_BITS: usize = 3;
 
-/// The distance between two of those levels that loses least of a normal distribution, in standard deviations.
+/// The distance between two levels of a rounded element that loses least of a normal distribution, in standard deviations.
 const QUERY_STEP: f32 = 0.586;
 
 /// Added to the product of a difference with signs, as a share of the difference's length. The product's error has a standard deviation
@@ -131,7 +131,7 @@ impl RoundedQuery {
         estimate(self, codes, offsets, scales, out);
     }
 
-    /// The same result for the vector at `place` alone.
+    /// The result of [`Self::estimate`] for the vector at `place` alone.
     pub fn estimate_one(
         &self,
         codes: &[[u8; 8]],
@@ -156,14 +156,14 @@ impl RoundedQuery {
 #[inline(always)]
 fn weighted_distance(word: [u8; 8], [low, middle, high]: &[u64; QUERY_BITS]) -> u64 {
     let differing = |plane: &u64| u64::from((u64::from_le_bytes(word) ^ plane).count_ones());
-    // Nothing wraps. Checks for it would keep a loop from being vectorized.
+    // Nothing wraps. Checks for overflows would keep a loop from being vectorized.
     differing(low).wrapping_add(differing(middle) << 1).wrapping_add(differing(high) << 2)
 }
 
 /// Returns the product of the difference with its levels.
 #[multiversion(targets("x86_64+avx512f+avx512bw", "x86_64+avx2"))]
 fn round(mean: &[Encoded], query: &[f32], inverse_step: f32, planes: &mut [[u64; QUERY_BITS]]) -> f32 {
-    /// Adding it leaves the nearest integer in the lowest bits of a float, which is quicker than a cast.
+    /// Adding this number leaves the nearest integer in the lowest bits of a float, which is quicker than a cast.
     const ROUNDER: f32 = 8_388_608.0;
     let mut products = [0.0; 64];
     for ((planes, mean), query) in

@@ -16,17 +16,23 @@ const MAX_CANDIDATES: u32 = 10_000;
 const MAX_EXACT_LIMIT: u32 = 1_000_000;
 
 /// Finding and testing one more of the closest documents takes as long as reading so many lists of a filter's range.
-const LISTS_PER_TEST: u64 = 200;
+const LISTS_PER_TEST: usize = 200;
 
-/// A try of a filter on the closest documents takes so many times the documents that it expects to need.
-const OVERSAMPLING: u64 = 3;
+/// Until a sample shows how many documents pass, a range is read only if reading is so many times quicker than tests could be.
+const FIRST_READ_SHARE: usize = 6;
+
+/// At least so many of the closest documents are tested to estimate how many pass.
+const MIN_SAMPLE: usize = 30;
+
+/// A search that tests a filter on the closest documents takes so many times the number of documents that will probably be needed.
+const OVERSAMPLING: usize = 3;
 
 /// Reads the document with a record key.
 pub type Fetch<'f> = &'f dyn Fn(&[u8]) -> Result<Vec<u8>>;
 
 /// A parsed `$vectorSearch`.
 pub struct VectorQuery {
-    /// The name of its index.
+    /// The name of the index.
     pub index: String,
     /// Whether rows have only the fields of the index's `storedSource`.
     pub returns_stored_source: bool,
@@ -103,22 +109,36 @@ impl VectorQuery {
         if planted!(SearchFiltersAfterLimit) {
             return self.first_passing(&scan.approximate(&NumberSet::all(), candidates, self.limit)?, passes);
         }
-        // Reading a range takes longer the more values it has, and testing the closest documents the fewer. Here both take as long.
-        let (limit, documents) = (self.limit as u64, scan.documents());
-        let lists = (LISTS_PER_TEST * limit).saturating_mul(documents).isqrt().max(1);
-        let passing = self.filter.passing(store, &mut (lists as usize))?;
+        // Reading a range takes longer the more values the range has, and testing the closest documents takes longer the fewer of them
+        // pass. For a range of `break_even` values, both take about as long.
+        let documents = scan.documents() as usize;
+        let break_even = (LISTS_PER_TEST * self.limit).saturating_mul(documents).isqrt().max(1);
+        let mut passing = self.filter.passing(store, &mut (break_even / FIRST_READ_SHARE))?;
         if passing.is_exact {
             return scan.approximate(&passing.set, candidates, self.limit);
         }
-        // The first try is for a filter that most documents pass, and the second for one that is just too large to be read.
-        for tested in [1, documents.div_ceil(lists)].map(|factor| (OVERSAMPLING * limit * factor) as usize) {
-            let closest = scan.approximate(&passing.set, candidates.max(tested), tested)?;
-            let found = self.first_passing(&closest, passes)?;
+        let test_closest = |among: &NumberSet, count: usize| {
+            self.first_passing(&scan.approximate(among, candidates.max(count), count)?, passes)
+        };
+        let sampled = MIN_SAMPLE.max(OVERSAMPLING * self.limit);
+        let found = test_closest(&passing.set, sampled)?;
+        if found.len() == self.limit {
+            return Ok(found);
+        }
+        // The share of the sample that has passed shows which way is quicker.
+        let most_tested = OVERSAMPLING * self.limit * documents.div_ceil(break_even);
+        let needed = (OVERSAMPLING * self.limit * sampled).checked_div(found.len()).unwrap_or(usize::MAX);
+        if needed > most_tested {
+            passing = self.filter.passing(store, &mut (2 * break_even))?;
+        }
+        if !passing.is_exact {
+            let found = test_closest(&passing.set, needed.min(most_tested))?;
             if found.len() == self.limit {
                 return Ok(found);
             }
+            passing.set = all_passing()?;
         }
-        scan.approximate(&all_passing()?, candidates, self.limit)
+        scan.approximate(&passing.set, candidates, self.limit)
     }
 
     fn first_passing(&self, hits: &[Hit], passes: &dyn Fn(Hit) -> Result<bool>) -> Result<Vec<Hit>> {

@@ -7,7 +7,7 @@ use crate::{Hit, Number, ranking::Best};
 /// Scores that differ by less than this share are equal but for rounding.
 const ROUNDING: f32 = 1e-6;
 
-/// Codes tell the candidates apart if their errors are less than so many times the candidates' distance from the results.
+/// Codes tell the candidates apart if the errors of the estimates are less than so many times the candidates' distance from the results.
 const TELLING_ERRORS: f32 = 3.0;
 
 /// A search goes on while one of the last candidates has entered the results: one of the last quarter of all that were scored.
@@ -68,8 +68,9 @@ impl Rescoring {
         is_promising(self.slack)
     }
 
-    /// The estimates are optimistic enough if the results stand out from the other candidates. Among near duplicates they don't, and
-    /// one estimate in ten is too low. So the slack is the estimates' mean excess, less what the results stand out.
+    /// The estimates are optimistic enough if the results stand out from the other candidates. Among near duplicates no result
+    /// stands out, and one estimate in ten is too low. So the slack is the estimates' mean excess over the exact scores, reduced by
+    /// the results' lead over the candidates.
     fn needed_slack(&self, threshold: f32) -> f32 {
         let each = self
             .scored

@@ -1,7 +1,7 @@
-//! The fixed, random-looking rotation that spreads a vector evenly over its dimensions, so that their signs reveal most
-//! about it.
+//! The fixed, random-looking rotation that spreads a vector evenly over its dimensions, so that the signs of the elements
+//! reveal most about the vector.
 //!
-//! Stored codes depend on it: it must not change within a [format](crate::FORMAT).
+//! Stored codes depend on the rotation, which must not change within a [format](crate::Format).
 
 use super::kernels::mix;
 

@@ -19,13 +19,14 @@ use super::{
 use crate::{
     Hit, Number, Step, Store, Totals,
     definition::VectorField,
-    error::Result,
+    error::{Result, SearchError},
     keys,
+    listing::BlockFinder,
     numbers::NumberSet,
     ranking::{Best, Shortlist},
 };
 
-/// A thread takes about so many bytes at a time. Reading them takes far longer than waking the thread.
+/// A thread takes about so many bytes at a time. Reading these bytes takes far longer than waking the thread.
 const MORSEL_BYTES: u64 = 8 << 20;
 
 /// An exact search of more bytes doesn't fill the cache.
@@ -65,17 +66,13 @@ impl<'a> Scan<'a> {
 
     /// The `count` closest among `passing`.
     pub fn exact(&self, passing: &NumberSet, count: usize) -> Result<Vec<Hit>> {
-        if let Some(few) =
-            passing.members().filter(|all| all.len() as u64 * LOOKUP_COST <= self.totals.documents)
-        {
+        let numbers = 1..self.totals.last_number + 1;
+        if let Some(few) = few_within(passing, &numbers, self.totals.documents) {
             let mut best = Best::new(count);
-            for number in few {
-                self.look_up(*number)?.into_iter().for_each(|hit| best.offer(hit));
-            }
-            return Ok(best.into_sorted());
+            return self.look_up_all(few, &mut best).map(|()| best.into_sorted());
         }
         let bytes = self.totals.documents * 4 * self.field.dimensions as u64;
-        self.in_morsels(1..self.totals.last_number + 1, bytes, count, &|numbers, shortlist| {
+        self.in_morsels(numbers, bytes, count, &|numbers, shortlist| {
             self.score_range(numbers, passing, bytes > CACHED_BYTES, &mut |hit| shortlist.offer(hit))
         })
     }
@@ -85,10 +82,10 @@ impl<'a> Scan<'a> {
         self.totals.documents
     }
 
-    /// The `count` closest among the newest vectors and those with the most promising codes.
+    /// The `count` closest among the newest vectors and the candidates, which are the vectors with the most promising codes.
     ///
-    /// It scores `least` of those, and goes on while the next one may still be among the results. That takes many where codes tell
-    /// little: in few dimensions, and among near duplicates. If that would take longer than scoring all vectors, it scores all.
+    /// The search scores `least` candidates, and goes on while the next candidate may still be among the results. Codes tell little in
+    /// few dimensions and among near duplicates, so such data needs many candidates. If scoring all vectors is quicker, the search does so.
     pub fn approximate(&self, passing: &NumberSet, least: usize, count: usize) -> Result<Vec<Hit>> {
         let members = passing.members().map_or(usize::MAX, <[_]>::len);
         // With a vector or less in each block, the vectors are quicker to read than their blocks.
@@ -102,7 +99,10 @@ impl<'a> Scan<'a> {
         let mut rescoring = Rescoring::new(count, least);
         let newest = blocks_end.max(placed_end) + 1..self.totals.last_number + 1;
         if !newest.is_empty() && !planted!(SearchSkipsTail) {
-            self.score_range(newest, passing, false, &mut |hit| rescoring.best.offer(hit))?;
+            match few_within(passing, &newest, newest.end - newest.start) {
+                Some(few) => self.look_up_all(few, &mut rescoring.best)?,
+                None => self.score_range(newest, passing, false, &mut |hit| rescoring.best.offer(hit))?,
+            }
         }
         let mut kept = least + SPARE_CANDIDATES;
         loop {
@@ -164,12 +164,15 @@ impl<'a> Scan<'a> {
     /// `None` for a document without a vector, which can pass a filter.
     fn look_up(&self, number: Number) -> Result<Option<Hit>> {
         self.store.check()?;
-        let mut found = None;
-        self.store.lend(&self.space.key(keys::VECTORS, number), &mut |vector| {
-            found = vector.map(|vector| self.score(number, vector)).transpose()?;
-            Ok(())
-        })?;
-        Ok(found)
+        let vector = self.store.lend(&self.space.key(keys::VECTORS, number))?;
+        vector.map(|vector| self.score(number, &vector)).transpose()
+    }
+
+    fn look_up_all(&self, numbers: &[Number], best: &mut Best) -> Result<()> {
+        for number in numbers {
+            self.look_up(*number)?.into_iter().for_each(|hit| best.offer(hit));
+        }
+        Ok(())
     }
 
     fn score(&self, number: Number, vector: &[u8]) -> Result<Hit> {
@@ -206,23 +209,40 @@ impl<'a> Scan<'a> {
         }
         let bytes = self.totals.documents.min(numbers.end - numbers.start) * (16 + query.len() as u64 / 8);
         let first = numbers.start;
+        let prefix = self.space.prefix(keys::CODES);
+        // Returns the next passing number after the block.
+        let offer = |block: &[u8], block_end: Number, scratch: &mut Scratch, shortlist: &mut Shortlist| {
+            let block = Block::decode(block, self.field)?;
+            block.offer_passing((self.field, query), (passing, first), scratch, shortlist);
+            Ok::<_, SearchError>(passing.first_from(block_end + 1))
+        };
+        if let Some(mut finder) = BlockFinder::new(self.store, &prefix, numbers.end - 1, bytes) {
+            let mut scratch = Scratch::default();
+            let mut shortlist = Shortlist::new(kept);
+            let mut next = passing.first_from(first);
+            while let Some((block_end, block)) = next.map_or(Ok(None), |next| finder.block_from(next))? {
+                next = offer(&block, block_end, &mut scratch, &mut shortlist)?;
+            }
+            return Ok(shortlist.first(kept).to_vec());
+        }
         // Each block is read for the morsel that has the number in its key.
         self.in_morsels(numbers, bytes, kept, &|numbers, shortlist| {
             let Some(start) = passing.first_from(first).map(|next| next.max(numbers.start)) else {
                 return Ok(());
             };
             let [start, end] =
-                [start.min(numbers.end), numbers.end].map(|number| self.space.key(keys::CODES, number));
+                [start.min(numbers.end), numbers.end].map(|number| keys::numbered(&prefix, number));
             let mut scratch = Scratch::default();
             self.store.scan(&start..&end, false, &mut |key, block| {
-                let block = Block::decode(block, self.field)?;
-                block.offer_passing((self.field, query), (passing, first), &mut scratch, shortlist);
                 let block_end = keys::number_of(key)?;
-                Ok(match passing.first_from(block_end + 1).filter(|next| *next < numbers.end) {
-                    None => Step::Stop,
-                    Some(next) if next - block_end <= BLOCK_VECTORS as u64 => Step::Next,
-                    Some(next) => Step::SkipTo(self.space.key(keys::CODES, next)),
-                })
+                Ok(
+                    match offer(block, block_end, &mut scratch, shortlist)?.filter(|next| *next < numbers.end)
+                    {
+                        None => Step::Stop,
+                        Some(next) if next - block_end <= BLOCK_VECTORS as u64 => Step::Next,
+                        Some(next) => Step::SkipTo(keys::numbered(&prefix, next)),
+                    },
+                )
             })
         })
     }
@@ -261,4 +281,11 @@ impl<'a> Scan<'a> {
         all.truncate(count);
         Ok(all)
     }
+}
+
+/// The passing documents with these `numbers`, if looking up their vectors is quicker than a scan of all `scanned` vectors.
+fn few_within<'p>(passing: &'p NumberSet, numbers: &Range<Number>, scanned: u64) -> Option<&'p [Number]> {
+    passing
+        .members_within(numbers.start, numbers.end - 1)
+        .filter(|few| few.len() as u64 * LOOKUP_COST <= scanned)
 }

@@ -24,7 +24,7 @@ pub enum Element {
     Float = 0x27,
 }
 
-/// The vectors of one field that have one type of elements. A query is compared only with those of its own type.
+/// The vectors of one field that have one type of elements. A query is compared only with vectors of the query's own type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Space {
     /// The place of the field in the definition.
@@ -82,12 +82,12 @@ impl Space {
             .ok_or(SearchError::Damaged("a key names no vector field"))
     }
 
-    /// The start of its keys of one kind.
+    /// The start of the space's keys of one kind.
     pub fn prefix(self, kind: u8) -> [u8; 3] {
         [kind, self.place, self.element as u8]
     }
 
-    /// Its key of one kind with this number.
+    /// The space's key of one kind with this number.
     pub fn key(self, kind: u8, number: u64) -> Vec<u8> {
         keys::numbered(&self.prefix(kind), number)
     }
@@ -110,7 +110,7 @@ impl Vector {
         }
     }
 
-    /// The same for the value of a query.
+    /// The vector that a query's value is, if that value is a vector.
     pub fn from_bson(value: &Bson) -> Option<Self> {
         match value {
             Bson::Binary(binary) => Self::from_binary(binary.subtype, &binary.bytes),
@@ -141,7 +141,7 @@ impl Vector {
         Some(Self { element, dimensions, bytes: bytes.to_vec() })
     }
 
-    /// Says why it doesn't fit a field.
+    /// Says why the vector doesn't fit a field.
     pub fn check(&self, field: &VectorField) -> std::result::Result<(), String> {
         if self.dimensions != field.dimensions {
             return Err(format!(

@@ -29,7 +29,7 @@ pub struct Tail {
 
 impl Tail {
     pub fn read(store: &dyn Store, space: Space) -> Result<Self> {
-        let [blocks_end, count] = read_varints(store.get_often(&space.prefix(keys::TAILS))?.as_deref())?;
+        let [blocks_end, count] = read_varints(store.lend(&space.prefix(keys::TAILS))?.as_deref())?;
         Ok(Self { blocks_end, count })
     }
 }
@@ -55,7 +55,7 @@ impl VectorChanges {
     }
 }
 
-/// Applies `changes`. `totals` are those after the command.
+/// Applies `changes`. `totals` already count the command's changes.
 pub fn change_vectors(
     store: &dyn Store,
     field: &VectorField,
@@ -142,7 +142,7 @@ impl BlockWriter<'_> {
         found.map(|(key, block)| Ok((keys::number_of(&key)?, block))).transpose()
     }
 
-    /// Applies the changes from `first` on that belong in its block. Returns the number up to which all are applied.
+    /// Applies the changes from `first` on that belong in the block of `first`. Returns the number up to which all changes are applied.
     fn change_block(&mut self, first: Number, blocks_end: Number) -> Result<Number> {
         let Some((end, stored)) = self.block_of(first)? else {
             // The last blocks have been emptied.

@@ -237,7 +237,7 @@ impl Searched {
 
     fn document(&self, record_key: &[u8]) -> Result<Vec<u8>, SearchError> {
         self.reader.examined.add(0, 1);
-        let document = self.state.get_once(&Key::document(self.collection, record_key))?;
+        let document = self.state.get(&Key::document(self.collection, record_key))?;
         document.ok_or(SearchError::Damaged("it has a deleted document"))
     }
 }

@@ -2,14 +2,14 @@
 
 use std::ops::Deref;
 
-use crate::instance::CachedValue;
+use coffer_memory::SharedBytes;
 
 /// The bytes of a stored document, wherever they are.
 pub enum DocumentBytes<'a> {
     Borrowed(&'a [u8]),
     Owned(Vec<u8>),
     /// Shared with the cache of records.
-    Cached(CachedValue),
+    Cached(SharedBytes),
 }
 
 impl DocumentBytes<'_> {

@@ -217,22 +217,6 @@ impl State {
         self.cached(key).map_or_else(|| self.stored(key), Ok)
     }
 
-    /// Passes the plain value of a key to `take` without a copy, and keeps the value in the cache.
-    ///
-    /// # Errors
-    /// As [`State::get`].
-    fn lend<T>(&self, key: &[u8], take: impl FnOnce(Option<&[u8]>) -> T) -> Result<T, StorageError> {
-        self.instance.check_open()?;
-        self.note_key(key);
-        if let Some(changed) = self.changed(key) {
-            return Ok(take(changed.map(|value| &value[..])));
-        }
-        Ok(match self.instance.records().lend(key, self.version.writes_end) {
-            Some(cached) => take(cached.as_deref()),
-            None => take(self.stored_in_place(key)?.as_deref()),
-        })
-    }
-
     fn stored(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.note_key(key);
         self.version.data.get(key).map_err(|error| self.instance.engine(error))

@@ -6,8 +6,8 @@ use std::{
 };
 
 use coffer_document::{Direction, DocumentError, ErrorCode, Source};
-use coffer_memory::Mode;
-use coffer_search::{SearchError, Step, Store, Visit};
+use coffer_memory::{Mode, SharedBytes};
+use coffer_search::{Listing, SearchError, Step, Store, Visit};
 
 use super::{Cancel, CollectionReader, State, as_it_is};
 use crate::{
@@ -43,6 +43,18 @@ impl<'a> SearchStore<'a> {
         self.keys_read.load(Relaxed)
     }
 
+    /// Whether the record cache can answer. The cache has the records of versions, and knows no overlay and no set of reads.
+    fn uses_cache(&self) -> bool {
+        self.state.overlay().is_none() && !self.state.notes_reads()
+    }
+
+    /// The answer of the record cache for a key of the database, if the cache has one.
+    fn cached(&self, key: &[u8]) -> Result<Option<Option<SharedBytes>>, StorageError> {
+        let instance = &self.state.instance;
+        instance.check_open()?;
+        Ok(self.uses_cache().then(|| instance.records().lend(key, self.state.writes_end())).flatten())
+    }
+
     /// The engine's form of an error of the index.
     pub fn error(&self, error: SearchError) -> StorageError {
         match error {
@@ -73,13 +85,26 @@ impl Store for SearchStore<'_> {
         Ok(self.state.get_once(&self.key(key))?)
     }
 
-    fn lend(
-        &self,
-        key: &[u8],
-        take: &mut dyn FnMut(Option<&[u8]>) -> Result<(), SearchError>,
-    ) -> Result<(), SearchError> {
+    fn lend(&self, key: &[u8]) -> Result<Option<SharedBytes>, SearchError> {
         self.keys_read.fetch_add(1, Relaxed);
-        self.state.lend(&self.key(key), take)?
+        let key = self.key(key);
+        match self.cached(&key)? {
+            Some(cached) => Ok(cached),
+            None if self.uses_cache() => Ok(self.state.stored_in_place(&key)?.as_deref().map(Into::into)),
+            None => Ok(self.state.get_once(&key)?.as_deref().map(Into::into)),
+        }
+    }
+
+    fn list(&self, prefix: &[u8]) -> Result<SharedBytes, SearchError> {
+        let key = self.key(prefix);
+        if let Some(listing) = self.cached(&key)?.flatten() {
+            return Ok(listing);
+        }
+        let listing = Listing::scan(self, prefix)?;
+        if self.uses_cache() {
+            self.state.instance.records().fill_for_lending(&key, Some(&listing), self.state.writes_end());
+        }
+        Ok(listing)
     }
 
     fn scan(&self, range: Range<&[u8]>, is_long: bool, visit: Visit<'_>) -> Result<(), SearchError> {

@@ -1,4 +1,4 @@
-//! Tables of centres. A group's table has the centres of partitions, and the root has those of the groups.
+//! Tables of centres. A group's table has the centres of partitions, and the root has the centres of the groups.
 //!
 //! ```text
 //! table      rows

@@ -16,7 +16,7 @@ use crate::{
     keys,
 };
 
-/// The second partition of a vector is one of so many after its home.
+/// The second partition of a vector is chosen among so many partitions that are closest after the vector's home.
 const SECOND_CHOICES: usize = 15;
 
 pub const MISSING_CENTRE: SearchError = SearchError::Damaged("the centre of a partition is missing");
@@ -62,7 +62,7 @@ impl<'a> Directory<'a> {
 
     /// The home of the vector at `position`, and its second partition.
     ///
-    /// A query misses the home mostly if it lies in the direction of the vector's remainder there. So the second partition is one in
+    /// A query misses the home mostly if the query lies in the direction of the vector's remainder there. So the second partition is one in
     /// which the remainder is short, and about at right angles to the first (Sun and others, "SOAR", 2023).
     pub fn choose(&mut self, position: &[f32]) -> Result<[Id; 2]> {
         let mut nearest = Vec::new();
@@ -91,7 +91,7 @@ impl<'a> Directory<'a> {
         Ok([home.id, second.ok_or(MISSING_CENTRE)?.1])
     }
 
-    /// Replaces the centre of the partition `old`, which is near `position`, by those of the `new` partitions.
+    /// Replaces the centre of the partition `old`, which is near `position`, by the centres of the `new` partitions.
     pub fn replace(
         &mut self,
         placement: &mut Placement,

@@ -1,8 +1,8 @@
 //! Partitions of similar vectors, which let a search of a large index read only a part of its codes.
 //!
-//! Each *placed* vector has a copy of its code in two partitions: in its *home*, whose centre is closest, and in one that a query
-//! probably reads if it misses the home. The commands that write vectors also place them, and split and merge partitions. The
-//! vectors are placed in the order of their numbers, and a search scans those that are not placed yet as in a small index.
+//! The code of each *placed* vector is in two partitions. The vector's *home* is the partition with the closest centre. The second
+//! partition is one that a search probably reads if the search misses the home. Commands that write vectors also place vectors, and
+//! split and merge partitions. Vectors are placed in the order of their numbers, and a search scans the unplaced vectors as in a small index.
 //!
 //! Invariants:
 //! - Every vector up to [`Placement::placed_end`] has its current code in exactly the two different partitions that its keys of the
@@ -37,7 +37,7 @@ const ROOT: Id = 0;
 /// partitions group directions, and a much longer vector can be the closest one from any direction.
 const MAX_LENGTH_EXCESS: f64 = 1.25;
 
-/// When an index gets partitions, and how large they are. Tests use smaller numbers.
+/// When an index gets partitions, and how large the partitions are. Tests use smaller numbers.
 #[derive(Clone, Copy)]
 pub struct Sizes {
     /// With fewer documents, scanning all codes is about as quick.
@@ -76,7 +76,7 @@ pub struct Placement {
     partitions: u64,
     /// The highest id that a partition or a group has had.
     last_id: Id,
-    /// The number of placements so far, the sum of their vectors' squared lengths, and the largest of those.
+    /// The number of placements so far, the sum of the placed vectors' squared lengths, and the largest squared length.
     placed: u64,
     squared_lengths: f64,
     max_squared_length: f64,
@@ -85,7 +85,7 @@ pub struct Placement {
 impl Placement {
     /// `None` if the space has no partitions.
     pub fn read(store: &dyn Store, space: Space) -> Result<Option<Self>> {
-        let Some(record) = store.get_often(&space.prefix(keys::PLACEMENTS))? else { return Ok(None) };
+        let Some(record) = store.lend(&space.prefix(keys::PLACEMENTS))? else { return Ok(None) };
         let [placed_end, partitions, last_id, placed, sum, max] = read_varints(Some(&record))?;
         let [squared_lengths, max_squared_length] = [sum, max].map(f64::from_bits);
         Ok(Some(Self { placed_end, partitions, last_id, placed, squared_lengths, max_squared_length }))
@@ -115,7 +115,7 @@ impl Placement {
     }
 }
 
-/// The numbers that the two codes of a vector have in partitions: that in its home, and that in the other partition.
+/// The numbers that the two codes of a vector have in partitions: first in the vector's home, then in the second partition.
 fn copies_of(number: Number) -> [Number; 2] {
     [2 * number, 2 * number + 1]
 }
@@ -129,7 +129,8 @@ fn is_at_home(copy: Number) -> bool {
     copy.is_multiple_of(2)
 }
 
-/// The point that is compared with centres for a vector or a mean of vectors: its direction, unless distances count.
+/// The point that is compared with centres for a vector or a mean of vectors. The point has the length 1, unless the similarity
+/// is euclidean.
 fn position_of(field: &VectorField, mut vector: Vec<f32>) -> Vec<f32> {
     let length = kernels::product(&vector, &vector).sqrt();
     if field.similarity != Similarity::Euclidean && length.is_normal() {

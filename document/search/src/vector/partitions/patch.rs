@@ -1,4 +1,4 @@
-//! The latest changes of a partition, which spare most writes a new copy of its block. All numbers are little-endian.
+//! The latest changes of a partition, which spare most writes a new copy of the partition's block. All numbers are little-endian.
 //!
 //! ```text
 //! count of removed codes (4)  count of added codes (4)  the removed codes' numbers (8 each)  the added codes, as in a block
@@ -24,7 +24,8 @@ impl<'a> Patch<'a> {
         let mut rest = if bytes.is_empty() { &[0; 8] } else { bytes };
         let mut split = || {
             let mut count = || Some(u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?) as usize);
-            let (removed, added) = (count()?, count()?);
+            let removed = count()?;
+            let added = count()?;
             let removed = rest.split_off(..8 * removed)?.as_chunks().0;
             Some(Self { removed, added: Block::of_codes(block.mean, added, rest)? })
         };

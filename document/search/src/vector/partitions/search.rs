@@ -35,7 +35,7 @@ const CENTRES_PER_READ: usize = 16;
 const JUDGED_PER_RESULT: usize = 4;
 const MIN_JUDGED: usize = 40;
 
-/// The largest share of those candidates that may have appeared only once.
+/// The largest share of the judged candidates that may have appeared only once.
 const MAX_SINGLE_SHARE: f32 = 0.4;
 
 /// The most bits that note which copies have appeared. Beyond that, copies share bits, and a few count as seen too early.
@@ -66,7 +66,7 @@ struct Unread {
 struct Seen(Vec<u64>);
 
 impl PartitionSearch<'_> {
-    /// The passing vectors with the best estimates, best first: `kept` of them, unless there are fewer. `count` is the number of
+    /// The passing vectors with the best estimates, best first: `kept` vectors, unless fewer pass. `count` is the number of
     /// results, and a higher `effort` misses fewer.
     pub fn candidates(&self, kept: usize, count: usize, effort: usize) -> Result<Vec<Hit>> {
         let judged = MIN_JUDGED.max(JUDGED_PER_RESULT * count);
@@ -114,33 +114,28 @@ impl PartitionSearch<'_> {
 
     /// Passes the id of each centre in a table to `take`, with the negative squared distance from `position`.
     fn measure(&self, table: Id, position: &[f32], take: &mut dyn FnMut(Hit)) -> Result<()> {
-        self.store.lend(&self.space.key(keys::CENTRES, table), &mut |table| {
-            for row in Row::all(table.ok_or(MISSING_CENTRE)?, position.len())? {
-                take(Hit { score: -row.squared_distance(position), number: row.id });
-            }
-            Ok(())
-        })
+        let table = self.store.lend(&self.space.key(keys::CENTRES, table))?.ok_or(MISSING_CENTRE)?;
+        for row in Row::all(&table, position.len())? {
+            take(Hit { score: -row.squared_distance(position), number: row.id });
+        }
+        Ok(())
     }
 
     /// Offers the passing copies of a partition to `copies`.
     fn read(&self, id: Id, scratch: &mut Scratch, seen: &mut Seen, copies: &mut Shortlist) -> Result<()> {
         self.store.check()?;
         let passes = |copy| self.passing.contains(vector_of(copy)) || planted!(SearchFiltersAfterStop);
-        self.store.lend(&self.space.key(keys::PARTITIONS, id), &mut |block| {
-            let block = Block::decode(block.ok_or(MISSING_PARTITION)?, self.field)?;
-            scratch.aim(self.field, block.mean, self.query);
-            self.store.lend(&self.space.key(keys::PATCHES, id), &mut |patch| {
-                let patch = Patch::decode(
-                    patch.filter(|_| !planted!(SearchSkipsPatches)).unwrap_or_default(),
-                    &block,
-                )?;
-                block.offer_all(scratch, |copy| passes(copy) && !patch.removes(copy), copies);
-                patch.added.offer_all(scratch, passes, copies);
-                seen.add(&block);
-                seen.add(&patch.added);
-                Ok(())
-            })
-        })
+        let block = self.store.lend(&self.space.key(keys::PARTITIONS, id))?.ok_or(MISSING_PARTITION)?;
+        let patch = self.store.lend(&self.space.key(keys::PATCHES, id))?;
+        let block = Block::decode(&block, self.field)?;
+        let patch = patch.as_deref().filter(|_| !planted!(SearchSkipsPatches));
+        let patch = Patch::decode(patch.unwrap_or_default(), &block)?;
+        scratch.aim(self.field, block.mean, self.query);
+        block.offer_all(scratch, |copy| passes(copy) && !patch.removes(copy), copies);
+        patch.added.offer_all(scratch, passes, copies);
+        seen.add(&block);
+        seen.add(&patch.added);
+        Ok(())
     }
 }
 

@@ -17,10 +17,11 @@ use crate::{
     keys,
 };
 
-/// Gets a kind of key, a statement about it, and 1 if a key demands that statement, or -1 if a key fulfils it.
+/// Gets a kind of key, a statement about keys of that kind, and a count: 1 if a key demands the statement, or -1 if a key fulfils the
+/// statement.
 pub type Count<'c> = &'c mut dyn FnMut(u8, ([u8; 3], [u64; 2]), i64);
 
-/// Checks the partitions of one space. They are intact if the counts of every statement add up to zero.
+/// Checks the partitions of one space. The partitions are intact if the counts of every statement add up to zero.
 pub struct PartitionVerifier<'a> {
     store: &'a dyn Store,
     field: &'a VectorField,

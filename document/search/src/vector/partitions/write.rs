@@ -28,13 +28,13 @@ use crate::{
     keys,
 };
 
-/// While vectors wait to be placed, a command places as many of them as it writes, up to this number, besides its own.
+/// While older vectors wait to be placed, a command places one older vector for each vector that the command writes, up to this number.
 const MAX_CAUGHT_UP: usize = 1024;
 
 pub const MISSING_PARTITION: SearchError = SearchError::Damaged("a partition is missing");
 
 /// Applies the changes of `vectors` to their partitions. `removed` has the numbers of the changed vectors that were stored before, and
-/// `totals` are those after the command.
+/// `totals` already count the command's changes.
 pub fn change_partitions(
     vectors: &VectorsAfter<'_>,
     field: &VectorField,
@@ -85,11 +85,11 @@ struct Writer<'a> {
     directory: Directory<'a>,
     /// The partitions that the command has changed.
     partitions: BTreeMap<Id, Partition>,
-    /// The blocks and the keys of the kind [`keys::HOMES`] that the command has written, and the patches that it has deleted.
+    /// The blocks and the keys of the kind [`keys::HOMES`] that the command has written, and the deleted patches.
     written: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
-/// A partition without its block, which would take too much memory for all that a large command changes.
+/// A changed partition, without its block. A large command changes too many partitions to keep their blocks in memory.
 struct Partition {
     mean: Vec<Encoded>,
     /// The number of codes, after the patch.
@@ -247,7 +247,8 @@ impl Writer<'_> {
         self.directory.replace(&mut self.placement, (id, &centres[0].1), &centres)
     }
 
-    /// Dissolves the partitions with too few codes, and places their vectors again. The last two partitions go together.
+    /// Dissolves the partitions with too few codes, and places their vectors again. Every vector needs two partitions, so the
+    /// last two partitions are dissolved together.
     fn dissolve_small(&mut self) -> Result<()> {
         while let Some((&id, _)) =
             self.partitions.iter().find(|(_, partition)| partition.count < self.sizes.min_codes)
