@@ -76,10 +76,10 @@ impl<'s> Column<'s> {
     }
 
     /// The values of the document `number`. The numbers of successive calls must not descend.
-    #[inline]
+    #[inline(always)]
     pub fn values(&mut self, number: Number) -> Result<Values<'_>> {
         let Some(cursor) = &mut self.0 else { return Ok(Values::default()) };
-        Ok(if cursor.advance(number)? == number { Values(cursor.payload()) } else { Values::default() })
+        Ok(Values(cursor.payload_of(number)?.unwrap_or_default()))
     }
 }
 

@@ -72,8 +72,10 @@ pub fn term_of_facet_string(text: &str) -> Vec<u8> {
 }
 
 /// The string in a term of [`term_of_facet_string`] if `is_facet`, or else in one of [`term_of_string`].
+#[inline]
 pub fn string_of(term: &[u8], is_facet: bool) -> Option<&[u8]> {
-    term.strip_prefix(&[if is_facet { FACET_STRING } else { STRING }])
+    let (kind, string) = term.split_first()?;
+    (*kind == if is_facet { FACET_STRING } else { STRING }).then_some(string)
 }
 
 /// The value of the term of a number.

@@ -82,7 +82,7 @@ impl<'s> Cursor<'s> {
                 self.next_block(target)?;
                 continue;
             }
-            let skip = self.skips.pass(block, target).filter(|(number, _)| *number > self.number);
+            let skip = self.skips.last_before(block, target).filter(|(number, _)| *number > self.number);
             let (number, start) = skip.unwrap_or((self.number, self.payload.end));
             let mut postings = Postings { rest: &block[start..], number };
             let length = loop {
@@ -96,6 +96,16 @@ impl<'s> Cursor<'s> {
             self.number = postings.number;
         }
         Ok(self.number)
+    }
+
+    /// The payload of the posting with this `number`, if the list has one. The numbers of successive calls must not descend.
+    #[inline(always)]
+    pub fn payload_of(&mut self, number: Number) -> Result<Option<&[u8]>> {
+        // The skips of a column usually lead to the posting. The cursor can then stay behind, because it has the right block.
+        if let Some((found, payload)) = self.skips.find(&self.block, number) {
+            return Ok((found == number).then(|| &self.block[payload]));
+        }
+        Ok((self.advance(number)? == number).then(|| self.payload()))
     }
 
     /// Of the current posting.

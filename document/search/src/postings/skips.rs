@@ -20,12 +20,12 @@ const POSTINGS_PER_SKIP: usize = 4;
 
 const SKIP_BYTES: usize = 4;
 
-/// The skips of one block that a cursor has not passed yet.
+/// The skips of one block.
 #[derive(Default)]
 pub struct Skips {
     first_number: Number,
-    /// Where the skips are in the block. The postings follow them.
-    rest: Range<usize>,
+    /// Where the skips are in the block. The postings follow the skips.
+    place: Range<usize>,
 }
 
 impl Skips {
@@ -55,26 +55,51 @@ impl Skips {
         let mut table = read_bytes(&mut rest, length as usize)?;
         let first_number = read_varint(&mut table)?;
         let end = block.len() - rest.len();
-        Ok(Self { first_number, rest: end - table.len()..end })
+        Ok(Self { first_number, place: end - table.len()..end })
     }
 
     /// Where the block's postings begin.
     pub fn postings_start(&self) -> usize {
-        self.rest.end
+        self.place.end
     }
 
-    /// Passes the skips before `target`. Returns the number of the last passed skip's posting, and where that posting ends in `block`.
-    #[inline]
-    pub fn pass(&mut self, block: &[u8], target: Number) -> Option<(Number, usize)> {
-        let skips = block[self.rest.clone()].as_chunks::<SKIP_BYTES>().0;
-        let number_of = |skip: &[u8; SKIP_BYTES]| {
-            self.first_number.saturating_add(u16::from_le_bytes([skip[0], skip[1]]).into())
-        };
-        let passed = skips.iter().take_while(|skip| number_of(skip) < target).count();
-        let last = skips[..passed].last()?;
-        let end = self.rest.end + usize::from(u16::from_le_bytes([last[2], last[3]]));
-        let number = number_of(last);
-        self.rest.start += passed * SKIP_BYTES;
-        Some((number, end.min(block.len())))
+    /// The last skip before `target`: the number of the skip's posting, and where that posting ends in `block`.
+    #[inline(always)]
+    pub fn last_before(&self, block: &[u8], target: Number) -> Option<(Number, usize)> {
+        let skips = block[self.place.clone()].as_chunks::<SKIP_BYTES>().0;
+        let distance = target.checked_sub(self.first_number)?;
+        let distance_of = |skip: &[u8; SKIP_BYTES]| u64::from(u16::from_le_bytes([skip[0], skip[1]]));
+        // Most columns have a posting for every number. Then all of these skips are before the target, and no search is needed.
+        let possible = &skips[..skips.len().min(distance as usize / POSTINGS_PER_SKIP)];
+        let mut last = possible.last()?;
+        if distance_of(last) >= distance {
+            last = possible[..possible.partition_point(|skip| distance_of(skip) < distance)].last()?;
+        }
+        let end = self.place.end + usize::from(u16::from_le_bytes([last[2], last[3]]));
+        Some((self.first_number + distance_of(last), end.min(block.len())))
+    }
+
+    /// Finds the first posting from `target` on among the postings between the [last skip](Self::last_before) and the next skip. Returns
+    /// the posting's number and the place of its payload in `block`. Returns `None` unless these postings include the wanted posting, and
+    /// all have distances and lengths of one byte.
+    ///
+    /// A processor can't predict after how many postings a loop would stop. Decoding all postings without a branch is quicker.
+    #[inline(always)]
+    pub fn find(&self, block: &[u8], target: Number) -> Option<(Number, Range<usize>)> {
+        let (mut number, mut end) = self.last_before(block, target)?;
+        let mut postings = [(0, 0, 0); POSTINGS_PER_SKIP];
+        let mut passed = 0;
+        let mut all_bits = 0;
+        for posting in &mut postings {
+            let [distance, length] = *block.get(end..)?.first_chunk()?;
+            let start = end + 2;
+            number = number.wrapping_add(distance.into());
+            end = start + usize::from(length);
+            *posting = (number, start, end);
+            passed += usize::from(number < target);
+            all_bits |= distance | length;
+        }
+        let (number, start, end) = *postings.get(passed)?;
+        (all_bits < 0x80 && end <= block.len()).then_some((number, start..end))
     }
 }

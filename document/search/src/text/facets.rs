@@ -16,6 +16,9 @@ use crate::{
 const MAX_FACETS: usize = 1000;
 const MAX_BUCKETS: u32 = 1000;
 
+/// Up to so many boundaries are all compared with each value.
+const FEW_BOUNDARIES: usize = 8;
+
 pub struct Facet {
     pub name: String,
     path: String,
@@ -136,19 +139,31 @@ impl<'s> Tally<'s> {
         })
     }
 
-    /// Counts a match once in each bucket in which it has a value. The numbers of the matches must ascend.
-    #[inline]
-    pub fn add(&mut self, number: Number) -> Result<()> {
-        let values = self.column.values(number)?;
-        let Buckets::Ranges { boundaries, .. } = &self.facet.buckets else {
-            for string in values.filter_map(|value| string_of(value, self.has_facet_strings)) {
-                match self.strings.get_mut(string) {
-                    Some(count) => *count += 1,
-                    None => drop(self.strings.insert(string.to_vec(), 1)),
-                }
+    /// Counts each match once in each bucket in which the match has a value. The `numbers` must ascend, also from call to call.
+    pub fn add(&mut self, numbers: &[Number]) -> Result<()> {
+        match &self.facet.buckets {
+            Buckets::Strings(_) => numbers.iter().try_for_each(|number| self.add_strings(*number)),
+            Buckets::Ranges { boundaries, .. } => {
+                numbers.iter().try_for_each(|number| self.add_to_ranges(*number, boundaries))
             }
-            return Ok(());
-        };
+        }
+    }
+
+    #[inline]
+    fn add_strings(&mut self, number: Number) -> Result<()> {
+        for string in self.column.values(number)?.filter_map(|value| string_of(value, self.has_facet_strings))
+        {
+            match self.strings.get_mut(string) {
+                Some(count) => *count += 1,
+                None => drop(self.strings.insert(string.to_vec(), 1)),
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn add_to_ranges(&mut self, number: Number, boundaries: &[(Vec<u8>, Bson)]) -> Result<()> {
+        let values = self.column.values(number)?;
         let default = boundaries.len() - 1;
         let mut has_default = false;
         let mut last = None;
@@ -156,7 +171,13 @@ impl<'s> Tally<'s> {
         for value in values.filter(|value| value.first() == boundaries[0].0.first()) {
             // Comparing integers is several times quicker than comparing terms, and nearly always decides.
             let start = start_of(value);
-            let mut reached = self.boundary_starts.partition_point(|boundary| *boundary < start);
+            let mut reached = match &self.boundary_starts[..] {
+                // Each step of a binary search waits for the step before, while these comparisons run side by side.
+                few if few.len() <= FEW_BOUNDARIES => {
+                    few.iter().filter(|boundary| **boundary < start).count()
+                }
+                many => many.partition_point(|boundary| *boundary < start),
+            };
             if self.boundary_starts.get(reached) == Some(&start) {
                 reached = boundaries.partition_point(|(boundary, _)| **boundary <= *value);
             }

@@ -12,7 +12,7 @@ use super::{
     search::each_match,
 };
 use crate::{
-    DEFAULT_NAME, Definition, Store,
+    DEFAULT_NAME, Definition, Number, Store,
     error::{Result, invalid_query},
     options::{Options, Parsed, document},
 };
@@ -31,6 +31,9 @@ const OPTIONS: [&str; 11] = [
     "concurrent",
     "tracking",
 ];
+
+/// Each facet counts so many matches at a time. In a loop over one column, the processor overlaps the waits for memory.
+const TALLIED_TOGETHER: usize = 256;
 
 /// A parsed `$search` or `$searchMeta`.
 pub struct TextQuery {
@@ -93,10 +96,19 @@ impl TextQuery {
         let tallies = self.facets.iter().map(|facet| Tally::new(store, definition, facet));
         let mut tallies = tallies.collect::<Result<Vec<_>>>()?;
         let mut count: i64 = 0;
+        let mut batch = Vec::with_capacity(TALLIED_TOGETHER);
+        let mut add_batch = |batch: &mut Vec<Number>| {
+            count += batch.len() as i64;
+            tallies.iter_mut().try_for_each(|tally| tally.add(batch)).map(|()| batch.clear())
+        };
         each_match(store, definition, self, |number, _| {
-            count += 1;
-            tallies.iter_mut().try_for_each(|tally| tally.add(number)).map(|()| true)
+            batch.push(number);
+            if batch.len() == TALLIED_TOGETHER {
+                add_batch(&mut batch)?;
+            }
+            Ok(true)
         })?;
+        add_batch(&mut batch)?;
         let mut meta = doc! { "count": { self.count_name: count } };
         if !tallies.is_empty() {
             meta.insert("facet", Document::from_iter(tallies.into_iter().map(Tally::finish)));
