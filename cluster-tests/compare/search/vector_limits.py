@@ -9,7 +9,7 @@ from search import coffer_vectors, meter
 from search.member import Member
 from search.vector_data import VectorData
 
-WIDTHS = (100, 1000, 5000, 9000, 11_000, 15_000, 20_000, 30_000, 60_000, 90_000)
+WIDTHS = (100, 500, 1000, 2000, 3000, 5000, 9000, 11_000, 15_000, 20_000, 30_000, 60_000, 90_000)
 CANDIDATES = 100
 QUERIES = 50
 INSERTS = 3000

@@ -46,12 +46,12 @@ def _recall(found: list[list[int]], exact: list[set[int]]) -> float:
     return hits / (LIMIT * len(exact))
 
 
-def _cheapest(prepare: Callable[[int], Searches], efforts: tuple[int, ...], recall: float) -> Searches:
-    """The least effort that reaches the recall, or else the least that reaches the server's best recall."""
+def _cheapest(prepare: Callable[[int], Searches], efforts: tuple[int, ...]) -> Searches:
+    """The least effort that reaches `RECALL`, or else the least that reaches the server's best recall."""
     tried = []
     for effort in efforts:
         tried.append(prepare(effort))
-        if tried[-1].recall >= recall:
+        if tried[-1].recall >= RECALL:
             break
     return max(tried, key=lambda searches: searches.recall)
 
@@ -100,10 +100,8 @@ def _searches(
     name = "filter of 1 %" if is_filtered else "no filter"
     task = (data, is_filtered, data.exact_answers(is_filtered))
     statement = b"filtered_graph" if is_filtered else b"graph"
-    theirs = _cheapest(partial(_of_pgvector, postgres, statement, *task), EFFORTS, RECALL)
-    ours = _cheapest(
-        partial(_of_coffer, member, collection, *task), COFFER_EFFORTS, min(RECALL, theirs.recall)
-    )
+    theirs = _cheapest(partial(_of_pgvector, postgres, statement, *task), EFFORTS)
+    ours = _cheapest(partial(_of_coffer, member, collection, *task), COFFER_EFFORTS)
     yield (
         f"{name}: recall {ours.recall:.4f} with numCandidates {ours.effort}"
         f" / {theirs.recall:.4f} with ef_search {theirs.effort}"

@@ -38,6 +38,7 @@ struct Keys {
     lookups: AtomicUsize,
     partitions_read: AtomicUsize,
     blocks_read: AtomicUsize,
+    lists_scanned: AtomicUsize,
     written_bytes: usize,
     checks: AtomicUsize,
     /// The documents of the collection `synonyms`.
@@ -68,6 +69,7 @@ impl Store for Keys {
         let mut rest = from(range.start.to_vec());
         while let Some((key, value)) = rest.next() {
             self.blocks_read.fetch_add(usize::from(key[0] == keys::CODES), Relaxed);
+            self.lists_scanned.fetch_add(usize::from(key[0] == keys::HEADS), Relaxed);
             match visit(key, value)? {
                 Step::Next => {}
                 Step::SkipTo(later) => rest = from(later),

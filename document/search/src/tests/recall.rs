@@ -222,3 +222,32 @@ fn a_narrow_filter_reads_only_the_blocks_with_its_documents() {
     let blocks = index.keys.blocks_read.load(Relaxed);
     assert!(blocks <= 10 * 6, "{blocks}");
 }
+
+#[test]
+fn a_range_is_read_only_if_testing_the_closest_documents_would_take_longer() {
+    let random = &mut seeded();
+    let topics = Topics::new(random);
+    let index = topics.index(random, empty("cosine", Sizes::USUAL), 40_000, |id| id % TOPICS);
+    let queries = topics.queries(random, 20);
+    for (width, is_read) in [(400, true), (3000, true), (6000, true), (25_000, false), (39_000, false)] {
+        let filter = doc! { "year": { "$gte": 500, "$lt": 500 + width } };
+        index.keys.lists_scanned.store(0, Relaxed);
+        index.keys.partitions_read.store(0, Relaxed);
+        index.approximate(&queries[0], &filter);
+        let lists = index.keys.lists_scanned.load(Relaxed);
+        let expected = if is_read { width as usize } else { 0 };
+        assert!((expected..expected + 600).contains(&lists), "{width} values: {lists} lists");
+        // The documents of the range are neighbours, so their codes are in few blocks.
+        assert_eq!(index.keys.partitions_read.load(Relaxed) == 0, is_read, "{width} values");
+        assert!(recall(&index, &queries, &filter, 10) >= 0.98, "{width} values");
+    }
+}
+
+#[test]
+fn a_long_range_that_excludes_the_closest_documents_loses_no_recall() {
+    let random = &mut seeded();
+    let topics = Topics::new(random);
+    let index = topics.index(random, empty("cosine", Sizes::USUAL), 40_000, |id| id / 1000);
+    let queries = Vec::from_iter((0..20).map(|topic| topics.vector(random, topic % 5)));
+    assert!(recall(&index, &queries, &doc! { "year": { "$gte": 5000 } }, 10) >= 0.98);
+}

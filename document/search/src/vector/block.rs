@@ -26,7 +26,7 @@ use crate::{
 const OUTLIER: f32 = 16.0;
 
 /// Estimating one vector by itself costs about as much as this many in a whole block.
-const SINGLE_COST: usize = 12;
+pub(super) const SINGLE_COST: usize = 12;
 
 /// So many estimates are compared with the worst candidate together.
 const GROUP: usize = 32;

@@ -140,6 +140,11 @@ impl Filter {
         Err(invalid_query(message).into())
     }
 
+    /// Exactly the documents that pass, however long the ranges are.
+    pub fn all_passing(&self, store: &dyn Store) -> Result<NumberSet> {
+        self.passing(store, &mut { usize::MAX }).map(|passing| passing.set)
+    }
+
     /// Reads at most `budget` lists for ranges.
     pub fn passing(&self, store: &dyn Store, budget: &mut usize) -> Result<Passing> {
         let everything = Passing { set: NumberSet::all(), is_exact: true };

@@ -139,8 +139,7 @@ impl RoundedQuery {
         scales: &[Encoded],
         place: usize,
     ) -> f32 {
-        let words = codes[place..].iter().step_by(offsets.len());
-        let distance = words.zip(&self.planes).map(|(word, planes)| weighted_distance(*word, planes)).sum();
+        let distance = distance_of_one(&codes[place..], offsets.len(), &self.planes);
         self.product(distance, offsets[place], scales[place])
     }
 
@@ -158,6 +157,16 @@ fn weighted_distance(word: [u8; 8], [low, middle, high]: &[u64; QUERY_BITS]) -> 
     let differing = |plane: &u64| u64::from((u64::from_le_bytes(word) ^ plane).count_ones());
     // Nothing wraps. Checks for overflows would keep a loop from being vectorized.
     differing(low).wrapping_add(differing(middle) << 1).wrapping_add(differing(high) << 2)
+}
+
+/// The sum of the weighted distances of the code whose words are `stride` apart in `words`.
+#[multiversion(targets("x86_64+popcnt"))]
+fn distance_of_one(words: &[[u8; 8]], stride: usize, planes: &[[u64; QUERY_BITS]]) -> u64 {
+    let mut distance = 0;
+    for (word, planes) in words.iter().step_by(stride).zip(planes) {
+        distance += weighted_distance(*word, planes);
+    }
+    distance
 }
 
 /// Returns the product of the difference with its levels.

@@ -8,6 +8,7 @@
 
 mod block;
 mod filter;
+mod filtered;
 mod kernels;
 mod partitions;
 mod query;

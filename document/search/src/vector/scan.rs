@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::{
     Block, Space, Tail,
-    block::Scratch,
+    block::{SINGLE_COST, Scratch},
     partitions::{PartitionSearch, Placement},
     rescoring::Rescoring,
     rotation::rotated,
@@ -41,8 +41,11 @@ const SPARE_CANDIDATES: usize = 150;
 /// Each further scan keeps so many times more candidates.
 const GROWTH: usize = 8;
 
-/// If a filter leaves no more documents, the blocks with their codes are read instead of partitions.
-const MAX_MASKED: usize = 2000;
+/// If a filter leaves more documents, the search estimates before it reads vectors, even in the largest index.
+const MAX_EXACT: usize = 2000;
+
+/// A search without a filter takes about as long in the partitions as it would for some of the blocks: so many times the root of their number.
+const PARTITIONS_COST: f64 = 4.0;
 
 /// One search. The scores of its hits are [closenesses](VectorField::closeness).
 pub struct Scan<'a> {
@@ -77,9 +80,9 @@ impl<'a> Scan<'a> {
         })
     }
 
-    /// The number of documents in the index.
-    pub fn documents(&self) -> u64 {
-        self.totals.documents
+    /// The counts of the index.
+    pub fn totals(&self) -> Totals {
+        self.totals
     }
 
     /// The `count` closest among the newest vectors and the candidates, which are the vectors with the most promising codes.
@@ -89,11 +92,12 @@ impl<'a> Scan<'a> {
     pub fn approximate(&self, passing: &NumberSet, least: usize, count: usize) -> Result<Vec<Hit>> {
         let members = passing.members().map_or(usize::MAX, <[_]>::len);
         // With a vector or less in each block, the vectors are quicker to read than their blocks.
-        if members <= least.max(self.totals.documents as usize / BLOCK_VECTORS).min(MAX_MASKED.max(least)) {
+        if members <= least.max(self.totals.documents as usize / BLOCK_VECTORS).min(MAX_EXACT.max(least)) {
             return self.exact(passing, count);
         }
         let query = rotated(self.query.clone());
-        let partitions = if members > MAX_MASKED { self.partitions(&query, passing)? } else { None };
+        let has_quick_blocks = passing.members().is_some_and(|members| self.has_quick_blocks(members));
+        let partitions = if has_quick_blocks { None } else { self.partitions(&query, passing)? };
         let placed_end = partitions.as_ref().map_or(0, |search| search.placement.placed_end);
         let blocks_end = Tail::read(self.store, self.space)?.blocks_end;
         let mut rescoring = Rescoring::new(count, least);
@@ -121,6 +125,20 @@ impl<'a> Scan<'a> {
                 return self.exact(passing, count);
             }
         }
+    }
+
+    /// Whether reading the blocks with the codes of these passing documents is probably quicker than searching the partitions. That holds
+    /// for few documents, and for documents that were inserted at about the same time.
+    fn has_quick_blocks(&self, members: &[Number]) -> bool {
+        let block_of = |number: &Number| (number - 1) / BLOCK_VECTORS as Number;
+        let blocks = members.chunk_by(|first, second| block_of(first) == block_of(second)).count();
+        // Half of the time for a whole block goes into preparing the query for the block's mean.
+        let estimated_blocks = blocks.min(members.len() * SINGLE_COST / BLOCK_VECTORS);
+        let documents = self.totals.documents as f64;
+        // A filter that leaves a tenth of the documents makes a search read about twice the partitions.
+        let growth = (documents / members.len() as f64).cbrt();
+        (blocks + estimated_blocks) as f64 / 2.0
+            <= PARTITIONS_COST * (documents / BLOCK_VECTORS as f64).sqrt() * growth
     }
 
     /// The search of the partitions, if the index has some that are worth reading.
