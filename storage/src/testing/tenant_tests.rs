@@ -355,6 +355,9 @@ fn only_tenants_with_a_history_are_listed_for_polling() {
     records.insert(record("b", false), 2);
     assert_eq!(listed(&records), "ac");
     assert_eq!(listed(&records.without("c")), "a");
+    records.insert(TenantRecord { copy_databases: vec![7], ..record("d", false) }, 3);
+    records.insert(TenantRecord { copy_patterns: vec!["e_old".into()], ..record("e", false) }, 3);
+    assert_eq!(listed(&records), "acde");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use bson::doc;
 use coffer_client::Client;
 use coffer_client::backups::BackupStatus;
+use coffer_cluster_tests::meters::OPEN_DATABASES;
 use coffer_cluster_tests::tenant_set::{TenantSet, collection, size, tenant, tenant_names};
 use coffer_cluster_tests::{ClusterBuilder, wait_for};
 
@@ -24,6 +25,18 @@ async fn wait_for_backups(client: &Client, is_done: impl Fn(&BackupStatus) -> bo
     .await
 }
 
+/// Members flush and close a database minutes after its last write. The first tenth of the tenants pays for none of that work, so the last
+/// tenth is comparable only if the work for all earlier tenants is done.
+async fn finish_deferred_work(set: &TenantSet) -> Result<()> {
+    const FEW: f64 = 100.0;
+    wait_for("idle databases to be closed", LONG, async || match set.meters.sum(OPEN_DATABASES).await {
+        Ok(open) if open <= FEW => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await?;
+    set.checkpoint().await
+}
+
 struct Figures {
     /// The CPU time for creating the last tenth of the tenants, divided by that for the first.
     creation_ratio: f64,
@@ -36,6 +49,9 @@ async fn exercise(mut set: TenantSet, tenants: usize, calls_per_second: usize) -
     let began = Instant::now();
     let mut seconds = Vec::new();
     for tenth in 0..10 {
+        if tenth == 9 {
+            finish_deferred_work(&set).await?;
+        }
         let before = set.meters.usage(&mut set.cluster).await?;
         set.add_tenants(tenants * tenth / 10..tenants * (tenth + 1) / 10, &key).await?;
         // Otherwise a later tenth would pay for the followers' work on this one.
@@ -136,10 +152,12 @@ async fn a_full_set_stays_quick_and_within_its_memory() -> Result<()> {
     let tenants = size("TENANTS", 9990)?;
     let figures =
         exercise(TenantSet::with_memory("full-set", memory).await?, tenants, size("RATE", 200)?).await?;
+    assert!(figures.peak_mib <= memory, "a member has taken {} MiB", figures.peak_mib);
     assert!(
-        figures.peak_mib <= memory
-            && figures.creation_ratio <= 1.25
-            && figures.slowest_page <= Duration::from_secs(1)
+        figures.creation_ratio <= 1.25,
+        "the last tenants cost {:.2} times the first",
+        figures.creation_ratio
     );
+    assert!(figures.slowest_page <= Duration::from_secs(1), "a page has taken {:?}", figures.slowest_page);
     Ok(())
 }

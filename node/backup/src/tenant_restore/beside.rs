@@ -48,8 +48,10 @@ fn has_collections(serving: &Serving, database: DatabaseId) -> Result<bool> {
 /// Removes the names of dropped copies from all tenants' records. No restore of a tenant may be running.
 pub(super) async fn forget_dropped(backups: &Backups, serving: &Serving) -> Result<()> {
     let records = store::read(serving)?;
-    let outdated =
-        records.all().map(|(tenant, _)| tenant).filter(|tenant| copies::has_dropped(serving, tenant));
+    let outdated = records
+        .with_history()
+        .map(|(tenant, _)| tenant)
+        .filter(|tenant| copies::has_dropped(serving, tenant));
     for tenant in Vec::from_iter(outdated) {
         copies::forget_dropped(&*backups.commands.access, serving, tenant).await?;
     }

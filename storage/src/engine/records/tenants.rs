@@ -114,8 +114,9 @@ impl TenantRecords {
         self.all.values().map(Arc::as_ref)
     }
 
-    /// As [`Self::all`], but only the tenants with a conversion, a cleanup, a removal or an erasure, finished or not. Loops that
-    /// poll for the next step of these read this list, so that their cost doesn't grow with the number of other tenants.
+    /// As [`Self::all`], but only the tenants with a conversion, a cleanup, a removal or an erasure, finished or not, and
+    /// the tenants with restored copies. Loops that poll for the next step of this work read this list,
+    /// so that their cost doesn't grow with the number of other tenants.
     pub fn with_history(&self) -> impl Iterator<Item = &(TenantRecord, u64)> {
         self.with_history.values().map(Arc::as_ref)
     }
@@ -248,11 +249,12 @@ impl TenantRecords {
     }
 }
 
-/// Whether a conversion, a cleanup, a removal or an erasure was ordered for `tenant`.
+/// Whether a conversion, a cleanup, a removal or an erasure was ordered for `tenant`, or the tenant has restored copies.
 fn has_history(tenant: &TenantRecord) -> bool {
     let is_converted = tenant.is_converting || tenant.converted_ms != 0 || tenant.conversion_secret.is_some();
     let is_removed = tenant.is_removed || tenant.removed_ms != 0;
-    is_converted || is_removed || tenant.cleanup.is_some() || tenant.erasure.is_some()
+    let has_copies = !tenant.copy_databases.is_empty() || !tenant.copy_patterns.is_empty();
+    is_converted || is_removed || has_copies || tenant.cleanup.is_some() || tenant.erasure.is_some()
 }
 
 impl Pattern {
