@@ -43,15 +43,19 @@ async fn a_database_that_was_never_opened_leaves_no_document_after_a_lock_a_drop
     }
     shred_logs(&set, &client).await;
 
-    let follower = set.follower().await.serving();
+    // Staying closed is only an optimization: on a busy machine, one of the followers may have opened a database.
+    let follower = set.members.iter().map(|member| member.serving()).find(|member| {
+        let databases = member.engine.databases();
+        let ids = TENANTS.map(|tenant| databases.id(&format!("{tenant}_shop")).unwrap());
+        databases.open_ids().iter().all(|open| !ids.contains(open))
+    });
+    let follower = follower.expect("a follower has left the tenants' databases closed");
     let place = Place::Member(set.cluster.clone(), follower.keyring.member_id().0);
     let traces = TENANTS.map(|tenant| Traces::of(&set, tenant));
     let has_document = async |traces: &Traces| {
         Contents::read(&set, &place).await.findings(traces).await.contains(&Finding::Document)
     };
     for (tenant, traces) in TENANTS.iter().zip(&traces) {
-        let id = follower.engine.databases().id(&format!("{tenant}_shop")).unwrap();
-        assert!(!follower.engine.databases().open_ids().contains(&id), "{tenant}");
         assert!(has_document(traces).await, "the checker reads the shared backlog file of {tenant}");
     }
 
