@@ -54,8 +54,6 @@ const ERRORS: &[&str] = &[
     ".sst",
     "storage failed",
     "CK0055",
-    // openraft, for a call that was under way when the storage's error stopped Raft.
-    "with_raft_state: rx recv error: channel closed",
 ];
 
 /// One way of damaging a table. Each fault ends only when the member has no damaged table any more, and serves.

@@ -21,6 +21,7 @@ use coffer_storage::{Engine, Feature};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{Instant as _, LinearizerOption, RaftMetrics, RaftState};
+use tokio::sync::oneshot;
 use tokio::time::timeout_at;
 
 use crate::confirmation::{GaveUp, while_confirmed};
@@ -51,11 +52,14 @@ pub(crate) async fn read_raft_state<T: Send + 'static>(
     raft: &Raft,
     read: impl FnOnce(&RaftState<TypeConfig>) -> T + Send + 'static,
 ) -> Option<T> {
-    // Check first, because openraft logs an error if it is called after it has stopped.
     if member.is_stopping() || raft.metrics().borrow_watched().running_state.is_err() {
         return None;
     }
-    raft.with_raft_state(read).await.ok()
+    // `Raft::with_raft_state` would log an ERROR when the caller stops waiting, or when Raft stops meanwhile. Neither
+    // requires an operator's action.
+    let (sender, receiver) = oneshot::channel();
+    raft.external_request(move |state| drop(sender.send(read(state)))).await.ok()?;
+    receiver.await.ok()
 }
 
 /// On a leader, the time since a majority last confirmed it. `None` before the first confirmation, and on other

@@ -39,7 +39,7 @@ async fn a_read_needs_one_followers_stored_vote_and_no_heartbeat() {
     let (held, is_held) = tokio::sync::oneshot::channel();
     let (release, released) = std::sync::mpsc::channel::<()>();
     let raft = follower.raft();
-    let hold = raft.with_raft_state(move |_| {
+    let hold = raft.external_request(move |_| {
         held.send(()).unwrap();
         tokio::task::block_in_place(|| released.recv().unwrap_err());
     });

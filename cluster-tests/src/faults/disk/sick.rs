@@ -11,8 +11,6 @@ use super::victim::{choose, obstacle, recover};
 
 /// Expected log messages for a failing disk.
 const ERRORS: &[&str] = &[
-    // openraft, for a call that was under way when the disk's error stopped it.
-    "with_raft_state: rx recv error: channel closed",
     // RocksDB, for its CURRENT file.
     "Error in committing version edit to MANIFEST",
     // RocksDB, for a file after a failed write.
