@@ -114,6 +114,8 @@ struct Used {
 struct Collector<'d> {
     definition: &'d Definition,
     check: Check<'d>,
+    /// Whether the values at a path, and below it, are collected.
+    is_wanted: &'d dyn Fn(&str) -> bool,
     path: String,
     part: Part,
     last_ordinal: u32,
@@ -124,9 +126,20 @@ struct Collector<'d> {
 impl Entries {
     /// The entries of an encoded document.
     pub fn of(definition: &Definition, document: &[u8], check: Check<'_>) -> Result<Self> {
+        Self::of_paths(definition, document, &|_| true, check)
+    }
+
+    /// The entries of the wanted paths of an encoded document. A nested path is reached only if its parents are wanted too.
+    pub fn of_paths(
+        definition: &Definition,
+        document: &[u8],
+        is_wanted: &dyn Fn(&str) -> bool,
+        check: Check<'_>,
+    ) -> Result<Self> {
         let mut collector = Collector {
             definition,
             check,
+            is_wanted,
             path: String::new(),
             part: Part::default(),
             last_ordinal: 0,
@@ -229,18 +242,26 @@ impl<'d> Collector<'d> {
             let Ok(value) = element.value() else { continue };
             self.path.extend((parent_length > 0).then_some('.'));
             self.path.push_str(name);
-            if let Some(place) = mapping.vector {
-                self.add_vector(place, value, is_in_array);
-            }
-            if mapping.vector.is_none() || !mapping.values.is_empty() || !mapping.children.is_empty() {
-                let is_new = !self.part.values.contains_key(&self.path);
-                self.used.count(self.definition.format, is_new, self.path.len());
-                if !self.is_full() {
-                    self.values();
-                }
-                self.add_value(value, mapping, is_in_array)?;
+            if (self.is_wanted)(&self.path) {
+                self.add_field(value, mapping, is_in_array)?;
             }
             self.path.truncate(parent_length);
+        }
+        Ok(())
+    }
+
+    /// Adds the `value` of the field at the current path.
+    fn add_field(&mut self, value: RawBsonRef<'_>, mapping: &'d Mapping, is_in_array: bool) -> Result<()> {
+        if let Some(place) = mapping.vector {
+            self.add_vector(place, value, is_in_array);
+        }
+        if mapping.vector.is_none() || !mapping.values.is_empty() || !mapping.children.is_empty() {
+            let is_new = !self.part.values.contains_key(&self.path);
+            self.used.count(self.definition.format, is_new, self.path.len());
+            if !self.is_full() {
+                self.values();
+            }
+            self.add_value(value, mapping, is_in_array)?;
         }
         Ok(())
     }

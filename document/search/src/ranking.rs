@@ -43,8 +43,12 @@ impl Eq for Hit {}
 /// # Errors
 /// The store fails, or the index is damaged.
 pub fn record_key(store: &dyn Store, hit: Hit) -> Result<SharedBytes> {
-    let key = keys::numbered(&[keys::RECORD_KEYS], hit.number);
-    store.lend(&key)?.ok_or(SearchError::Damaged("an entry has no document"))
+    find_record_key(store, hit.number)?.ok_or(SearchError::Damaged("an entry has no document"))
+}
+
+/// The record key of the document with this `number`; `None` if the document has left the index.
+pub(crate) fn find_record_key(store: &dyn Store, number: Number) -> Result<Option<SharedBytes>> {
+    store.lend(&keys::numbered(&[keys::RECORD_KEYS], number))
 }
 
 /// The best of the hits that it has been offered.

@@ -5,6 +5,7 @@ use coffer_testkit::seeded;
 use rand::RngExt;
 
 use super::{Embedder, Index, ids};
+use crate::IndexKind;
 
 const FLOATS: u8 = 0x27;
 const BYTES: u8 = 0x03;
@@ -104,6 +105,27 @@ fn filters_lose_no_recall() {
         doc! { "year": { "$not": { "$gte": 150 } } },
     ] {
         assert!(index.recall(&queries, &filter) >= 0.98, "{filter}");
+    }
+}
+
+#[test]
+fn the_closest_documents_are_tested_by_nested_paths_too() {
+    let random = &mut seeded();
+    let embedder = Embedder::new(random);
+    let vector =
+        doc! { "type": "vector", "path": "v", "numDimensions": Embedder::DIMENSIONS, "similarity": "cosine" };
+    let filters = ["film.year", "film.cast.role"].map(|path| doc! { "type": "filter", "path": path });
+    let document = |year: i32| {
+        doc! { "v": embedder.vector(random, 0.0), "film": { "year": year, "cast": [{ "role": year % 2 }] } }
+    };
+    let index = Index::new(IndexKind::Vectors, doc! { "fields": [vector, &filters[0], &filters[1]] })
+        .with((0..16_000).map(document));
+    // The range is too long to be read, so neither side of `$nor` narrows the documents that are tested.
+    let filter = doc! { "$nor": [{ "film.year": { "$lt": 10_000 } }, { "film.cast.role": 1 }] };
+    for query in embedder.vectors(random, 5, 0.0) {
+        let found = ids(&index.approximate(&query, &filter));
+        assert_eq!(found.len(), 10);
+        assert!(found.iter().all(|year| *year >= 10_000 && year % 2 == 0), "{found:?}");
     }
 }
 

@@ -172,6 +172,17 @@ impl Filter {
         })
     }
 
+    /// Whether the filter has a condition on `path`, or on a path below it.
+    pub fn reads(&self, path: &str) -> bool {
+        match self {
+            Self::All(parts) => parts.iter().any(|part| part.reads(path)),
+            Self::Not(part) => part.reads(path),
+            Self::AnyOf(own, ..) | Self::Bounds(own, _) => {
+                own.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+            }
+        }
+    }
+
     /// Whether the document with these entries passes.
     pub fn matches(&self, entries: &Entries) -> bool {
         let has = |path: &str, role: Role, terms: &Range<Vec<u8>>| {

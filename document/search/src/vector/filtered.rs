@@ -8,7 +8,8 @@ use coffer_keyring::planted;
 
 use super::{Fetch, filter::Filter, scan::Scan};
 use crate::{
-    Definition, Hit, Number, Store, entries::Entries, error::Result, keys, numbers::NumberSet, record_key,
+    Definition, Hit, Number, Store, entries::Entries, error::Result, numbers::NumberSet,
+    ranking::find_record_key, record_key,
 };
 
 /// Finding and testing one more of the closest documents takes as long as reading so many lists of a range.
@@ -83,7 +84,7 @@ impl FilteredSearch<'_> {
         let mut tested = 0;
         let mut passed = 0;
         for number in numbers.filter(|number| possible.contains(*number)) {
-            if let Some(key) = self.store.lend(&keys::numbered(&[keys::RECORD_KEYS], number))? {
+            if let Some(key) = find_record_key(self.store, number)? {
                 tested += 1;
                 passed += usize::from(self.passes(&key)?);
             }
@@ -106,7 +107,9 @@ impl FilteredSearch<'_> {
     }
 
     fn passes(&self, record_key: &[u8]) -> Result<bool> {
-        let entries = Entries::of(self.definition, &(self.fetch)(record_key)?, &|| self.store.check())?;
+        let document = (self.fetch)(record_key)?;
+        let is_filtered = |path: &str| self.filter.reads(path);
+        let entries = Entries::of_paths(self.definition, &document, &is_filtered, &|| self.store.check())?;
         Ok(self.filter.matches(&entries))
     }
 }
