@@ -43,7 +43,7 @@ async fn a_database_that_was_never_opened_leaves_no_document_after_a_lock_a_drop
     }
     shred_logs(&set, &client).await;
 
-    // Staying closed is only an optimization: on a busy machine, one of the followers may have opened a database.
+    // One follower takes the first backup, and opens the databases that exist by then.
     let follower = set.members.iter().map(|member| member.serving()).find(|member| {
         let databases = member.engine.databases();
         let ids = TENANTS.map(|tenant| databases.id(&format!("{tenant}_shop")).unwrap());
