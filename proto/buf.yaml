@@ -81,10 +81,3 @@ breaking:
     FIELD_SAME_JSON_NAME: [proto/coffer/internal]
     FIELD_SAME_NAME: [proto/coffer/internal]
     FIELD_SAME_TYPE: [proto/coffer/internal]
-    # Until the next release: `make record-api` removes the lines from here on.
-    # Release 0.3.0 had no package options. They change no call and no message, but can move newly generated classes, as in Java.
-    FILE_SAME_CSHARP_NAMESPACE: [proto/coffer/v1]
-    FILE_SAME_GO_PACKAGE: [proto/coffer/v1]
-    FILE_SAME_JAVA_MULTIPLE_FILES: [proto/coffer/v1]
-    FILE_SAME_JAVA_OUTER_CLASSNAME: [proto/coffer/v1]
-    FILE_SAME_JAVA_PACKAGE: [proto/coffer/v1]
