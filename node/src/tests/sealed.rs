@@ -6,7 +6,7 @@ use coffer_proto::wire::{error_metadata, reason as reasons};
 use coffer_replica::MemberState;
 use tonic::{Code, Status};
 
-use super::{ReplicaSet, insert, limits, reason};
+use super::{ReplicaSet, insert, limits, reason, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sealed_member_says_so_and_why() {
@@ -16,6 +16,12 @@ async fn a_sealed_member_says_so_and_why() {
     let member = &sealed.member;
     let mut documents = sealed.documents();
     let mut admin = sealed.admin();
+    // The member is sealed from its first request for the key on, before it has an answer.
+    until("the denial of the key", || async {
+        let status = sealed.admin().status(StatusRequest {}).await;
+        status.is_ok_and(|status| status.get_ref().state_reason.contains("DisabledException"))
+    })
+    .await;
 
     let check = |status: Status| {
         assert_eq!(status.code(), Code::Unavailable);
@@ -30,7 +36,6 @@ async fn a_sealed_member_says_so_and_why() {
     check(admin.keys(KeysRequest {}).await.unwrap_err());
     let status = admin.status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.state(), State::Sealed);
-    assert!(status.state_reason.contains("DisabledException"), "{}", status.state_reason);
     assert_eq!((status.cluster_id.as_str(), status.member_id), (cluster_id.as_str(), 7));
 
     member.enter(MemberState::Stopping, "it was asked to");
