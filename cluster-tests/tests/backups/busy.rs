@@ -77,11 +77,12 @@ async fn a_backup_restores_and_an_erasure_complete_despite_refusals_and_outages(
     let client = cluster.client()?;
     let backups = client.backups();
     let tenants = client.tenants();
-    proxy.state().refusals = 1.0 / 3.0;
 
     proxy.plan_outage(is_pack_upload, outage());
     let job = backups.start(StartBackupRequest { full: true, ..Default::default() }).await?;
     proxy.outage_begun().await?;
+    // The refusals begin only now, because a member whose first request keeps failing leaves the backup to another member.
+    proxy.state().refusals = 1.0 / 3.0;
     outlast("the backup", async || {
         Ok(backups.show().await?.newest.is_some_and(|newest| newest.id == job.id))
     })
