@@ -62,7 +62,7 @@ OUT ?= soak
 # `make scale`: the modules of cluster-tests/tests/scale and of admin/tests/served/scale.
 STEP ?= one_member followers spread slow_link large_load aging $(if $(shell command -v "$(MONGOD)"),mongodb) full_set full_spread
 # `make upgrade`: the last release.
-RELEASED ?= 7ea94d0e
+RELEASED ?= 65813355
 SIMULATIONS := verdicts storage keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.

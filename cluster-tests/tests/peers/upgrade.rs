@@ -11,6 +11,7 @@ use coffer_client::{Client, CountOptions, Isolation};
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
+use coffer_storage::Features;
 use coffer_testkit::seeded;
 use tonic::Code;
 
@@ -176,6 +177,10 @@ async fn an_upgrade_that_holds_the_release_goes_back_with_all_data() -> anyhow::
     nothing_failed(&mut cluster, load).await?;
 
     upgrade(&mut cluster).await?;
+    if Features::OWN.release() == release {
+        eprintln!("no format has changed since release {release}, so the way back stays open");
+        return cluster.finish();
+    }
     ensure!(cluster.client()?.admin().finish_upgrade().await?.was_held);
     cluster.wait_converged(SOON).await?;
     ensure!(cluster.member(1).status().await?.release_in_force == env!("CARGO_PKG_VERSION"));

@@ -158,7 +158,8 @@ impl Features {
             ..12 => "0.1.0",
             12 => "0.2.0",
             13 => "0.3.0",
-            14.. => "0.4.0",
+            14 => "0.4.0",
+            15.. => "0.5.0",
         }
     }
 
@@ -197,7 +198,7 @@ mod tests {
     fn the_newest_features_are_those_of_this_release() {
         let minor = |release: &str| release.rsplit_once('.').unwrap().0.to_owned();
         assert_eq!(minor(Features::of(u32::MAX).release()), minor(env!("CARGO_PKG_VERSION")));
-        assert_eq!([12, 13].map(|version| Features::of(version).release()), ["0.2.0", "0.3.0"]);
+        assert_eq!([12, 13, 14].map(|version| Features::of(version).release()), ["0.2.0", "0.3.0", "0.4.0"]);
         assert_eq!([4, 5, 11].map(|version| Features::of(version).release()), ["0.1.0"; 3]);
     }
 }
