@@ -68,7 +68,11 @@ fn run(args: &RunArgs) -> Exit {
         };
     }
     // Step 3: logs, what a panic does, what the system allows.
-    logging::start(&config.log);
+    if let Err(error) = logging::start(&config.log) {
+        // If this fails, the error can't be reported.
+        let _ = writeln!(io::stderr(), "cofferd: can't start threads: {error}");
+        return Exit::Internal;
+    }
     process::abort_on_panic();
     process::set_limits();
     #[cfg(feature = "chaos")]

@@ -6,13 +6,20 @@
 //! whose callers get the error anyway, also in a clean shutdown. The same applies to its heartbeat senders, which
 //! outlive it by a moment.
 
-use std::io;
+mod queue;
+
 use std::io::IsTerminal;
+use std::time::Duration;
+use std::{io, thread};
 
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, reload};
 
+use self::queue::LineQueue;
 use crate::config::{LogFormat, LogLevel, LogSection};
+
+/// The lines that wait for standard error. A megabyte holds thousands of lines, so only a reader that has stalled loses any.
+static QUEUE: LineQueue = LineQueue::new(1 << 20);
 
 /// Targets are matched by prefix, so `coffer` covers all of our crates.
 fn filter(level: &str) -> EnvFilter {
@@ -24,10 +31,13 @@ fn filter(level: &str) -> EnvFilter {
 }
 
 /// Starts the logs, once in a process; a second call changes nothing.
-pub fn start(log: &LogSection) {
+///
+/// # Errors
+/// The thread that writes the lines can't be started.
+pub fn start(log: &LogSection) -> io::Result<()> {
     let (own, handle) = reload::Layer::new(filter(log.level.name()));
     let registry = tracing_subscriber::registry().with(own);
-    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| &QUEUE);
     let started = match log.format {
         LogFormat::Text => {
             registry.with(lines.with_ansi(io::stderr().is_terminal()).with_target(false)).try_init()
@@ -37,8 +47,20 @@ pub fn start(log: &LogSection) {
         }
     };
     if let Err(error) = started {
-        return tracing::debug!(%error, "logging is already initialized");
+        tracing::debug!(%error, "logging is already initialized");
+        return Ok(());
     }
+    thread::Builder::new().name("log-writer".to_owned()).spawn(|| {
+        loop {
+            let dropped = QUEUE.write_next(&mut io::stderr());
+            if dropped > 0 {
+                tracing::warn!(
+                    dropped,
+                    "lines are missing from this log, because standard error did not take them"
+                );
+            }
+        }
+    })?;
     let (number, normal) = match log.level {
         LogLevel::Trace => (2, LogLevel::Info),
         LogLevel::Debug => (1, LogLevel::Info),
@@ -50,6 +72,17 @@ pub fn start(log: &LogSection) {
             tracing::info!(to = level, "the log level was changed");
         }
     });
+    Ok(())
+}
+
+/// Waits until all lines so far are written, for `limit` at most. The process must call this before it ends.
+pub(crate) fn flush(limit: Duration) {
+    QUEUE.flush(limit);
+}
+
+/// How many lines this process has dropped.
+pub(crate) fn dropped_lines() -> u64 {
+    QUEUE.dropped()
 }
 
 #[cfg(test)]
