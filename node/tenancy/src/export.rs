@@ -261,6 +261,10 @@ impl Reader {
             let gate = self.serving.engine.databases().gate();
             return Ok(self.names.iter().try_for_each(|name| gate.admit(name))?);
         }
+        if let Some(refusal) = self.names.iter().find_map(|name| self.serving.engine.tenants().refusal(name))
+        {
+            return Err(refusal.into());
+        }
         let records = store::read(&self.serving)?;
         let erasure = records.named(&self.tenant.name).and_then(|(present, _)| present.erasure);
         if erasure.is_some_and(|erasure| erasure.has_begun() || self.tenant.erasure.is_none()) {

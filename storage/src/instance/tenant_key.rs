@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, KeyOwner, KeyVersion, Keyring, TenantKey};
+use coffer_memory::Bill;
 use coffer_proto::internal::v1::{SealedSection, Section};
 use parking_lot::RwLock;
 use prost::Message;
@@ -29,12 +30,18 @@ pub fn half_version(in_header: u32) -> KeyVersion {
 pub struct HeldKey {
     /// The key, and the version of it that encrypts new data.
     key: RwLock<(Arc<TenantKey>, u32)>,
+    /// The error for clients from the decision to lock the tenant. The member's own work goes on until the key is withdrawn.
+    client_refusal: OnceLock<DocumentError>,
     withdrawn: OnceLock<DocumentError>,
 }
 
 impl HeldKey {
     pub fn new(key: TenantKey, sealing: u32) -> Arc<Self> {
-        Arc::new(Self { key: RwLock::new((Arc::new(key), sealing)), withdrawn: OnceLock::new() })
+        Arc::new(Self {
+            key: RwLock::new((Arc::new(key), sealing)),
+            client_refusal: OnceLock::new(),
+            withdrawn: OnceLock::new(),
+        })
     }
 
     /// Takes the versions that it lacks. Neither number falls.
@@ -59,6 +66,25 @@ impl HeldKey {
     /// Whether this key has the version that decrypts `sealed`.
     pub fn opens(&self, sealed: &SealedSection) -> bool {
         sealed.key_version <= self.key.read().0.version()
+    }
+
+    /// Ends the reads of clients with `refusal`. Returns false if clients were refused already.
+    pub fn refuse_clients(&self, refusal: DocumentError) -> bool {
+        self.client_refusal.set(refusal).is_ok()
+    }
+
+    /// The error that was passed to [`Self::refuse_clients`].
+    pub fn client_refusal(&self) -> Option<&DocumentError> {
+        self.client_refusal.get()
+    }
+
+    /// Checks that the work of this thread may read with this key. Only the requests of clients are refused.
+    ///
+    /// # Errors
+    /// `Locked`.
+    pub fn check_client(&self) -> Result<(), StorageError> {
+        let refusal = self.client_refusal().filter(|_| Bill::current().is_some());
+        refusal.map_or(Ok(()), |refusal| Err(StorageError::Locked(refusal.clone())))
     }
 
     /// Ends all reads of its instances with `refusal`.

@@ -231,6 +231,30 @@ fn a_lock_refuses_only_its_tenant_and_ends_with_its_last_reader() {
 }
 
 #[test]
+fn a_lock_refuses_clients_while_apply_still_has_its_turn() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, owner, database) = leader(dir.path());
+    write(&mut node, database, 1);
+    let refusal = DocumentError::new(ErrorCode::TenantKeyRevoked, "revoked");
+    {
+        let (tenants, databases) = (node.engine.tenants(), node.engine.databases());
+        let _apply_waits_for_the_disk = databases.apply_turn();
+        assert!(tenants.begin_lock(ACME, refusal.clone()));
+        assert!(!tenants.begin_lock(ACME, refusal.clone()), "one caller removes the key");
+        assert_eq!(databases.gate().admit("acme_shop").unwrap_err().code, ErrorCode::TenantKeyRevoked);
+        assert!(databases.gate().admit("shop").is_ok());
+        assert!(tenants.is_locking(ACME) && tenants.is_shut("acme_shop"));
+        assert!(!tenants.take_key(owner.key(), 1));
+    }
+    assert!(hashes(&node, database).is_ok(), "the member's own work goes on until the key is withdrawn");
+    revoke(&node);
+    assert!(!is_locking(&node.engine));
+    owner.grant(&node);
+    assert!(node.engine.databases().gate().admit("acme_shop").is_ok());
+    write(&mut node, database, 2);
+}
+
+#[test]
 fn a_snapshot_from_before_a_backlog_is_too_old_after_it() {
     let dir = tempfile::tempdir().unwrap();
     let (mut leader, owner, database) = leader(dir.path());

@@ -1,6 +1,6 @@
 //! The one gate through which the requests of clients reach the databases of tenants.
 //!
-//! The gate refuses a request while the tenant is suspended, or is being removed, erased or brought back. It adds the tenant to the
+//! The gate refuses a request while the tenant is suspended, or is being locked, removed, erased or brought back. It adds the tenant to the
 //! [`Bill`] of each request that it admits. A request passes the gate wherever it takes the state of a database
 //! ([`Databases::state`]), looks a database up by name, continues a cursor, or is shown a document in an event. A write passes it once more in
 //! its sequencer. The member's own work, such as backups, restores and index builds, has no bill and is never refused here.
@@ -56,7 +56,7 @@ impl Gate<'_> {
     /// Admits a request to the database `name`, which need not exist, and bills the request to the database's tenant.
     ///
     /// # Errors
-    /// `TenantSuspended`.
+    /// `TenantSuspended`, or the reason why the tenant is being locked.
     pub fn admit(self, name: &str) -> Result<(), DocumentError> {
         // The proposed records come first: a record leaves that list only after it is published.
         let proposed = self.0.gate.proposed.lock().clone();
@@ -67,11 +67,16 @@ impl Gate<'_> {
         let Ok(tenants) = self.tenants() else { return Ok(()) };
         let Some(tenant) = tenants.owner(name) else { return Ok(()) };
         self.check_state(tenant, name)?;
+        if tenant.is_removed || !self.is_own(tenant, name) {
+            return Ok(());
+        }
+        let key_state = self.0.key_state(TenantId(tenant.id));
+        // Locking the databases waits for the disk, and no request may be served meanwhile.
+        if let Some(refusal) = key_state.refusal_while_locking() {
+            return Err(refusal);
+        }
         // A tenant without its key is refused by the database's lock, and doesn't pay for that.
-        if !tenant.is_removed
-            && self.is_own(tenant, name)
-            && self.0.key_state(TenantId(tenant.id)).refusal().is_none()
-        {
+        if key_state.refusal().is_none() {
             Bill::add_to_current(tenant.id);
         }
         Ok(())

@@ -103,9 +103,19 @@ impl KeyState {
         matches!(self, Self::Refused { former, .. } if former.strong_count() > 0)
     }
 
-    /// Whether anything besides this state holds the current or the former key.
+    /// The error for clients between the decision to lock the tenant and the moment at which the key has left the memory.
+    fn refusal_while_locking(&self) -> Option<&DocumentError> {
+        match self {
+            Self::Undecided => None,
+            Self::Held(key) => key.client_refusal(),
+            Self::Refused { refusal, .. } => self.has_former_key().then_some(refusal),
+        }
+    }
+
+    /// Whether anything besides this state holds the current or the former key, or a lock has yet to remove the key.
     fn is_in_use(&self) -> bool {
-        self.has_former_key() || matches!(self, Self::Held(key) if Arc::strong_count(key) > 1)
+        self.refusal_while_locking().is_some()
+            || matches!(self, Self::Held(key) if Arc::strong_count(key) > 1)
     }
 }
 
@@ -133,14 +143,19 @@ impl TenantKeyState {
     pub fn state_and_version(&self) -> (TenantState, Option<u32>) {
         let state = self.state.read();
         match &*state {
+            _ if state.refusal_while_locking().is_some() => (TenantState::Locking, None),
             KeyState::Undecided => (TenantState::Opening, None),
             KeyState::Held(key) => (TenantState::Open, Some(key.sealing_version())),
-            KeyState::Refused { .. } if state.has_former_key() => (TenantState::Locking, None),
             KeyState::Refused { refusal, .. } if refusal.code == ErrorCode::TenantKeyRevoked => {
                 (TenantState::Revoked, None)
             }
             KeyState::Refused { .. } => (TenantState::Unavailable, None),
         }
+    }
+
+    /// The error for clients while the state is `Locking`, when the tenant's databases may still be open.
+    pub fn refusal_while_locking(&self) -> Option<DocumentError> {
+        self.state.read().refusal_while_locking().cloned()
     }
 
     /// Notes that a request needs the key. This postpones the key's eviction, or has the key fetched if the tenant is

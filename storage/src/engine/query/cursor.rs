@@ -145,6 +145,7 @@ impl Cursor {
     fn check_database(&self) -> Result<(), StorageError> {
         let Some(state) = self.database() else { return Ok(()) };
         state.instance.check_open()?;
+        state.instance.tenant_key().map_or(Ok(()), |key| key.check_client())?;
         if state.instance.last_switch() > self.known_switch.max(state.index) {
             let why =
                 "the database was restored to another moment while this cursor was open: retry the query";

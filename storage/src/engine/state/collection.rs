@@ -88,6 +88,7 @@ impl<'a> CollectionReader<'a> {
     /// The read was cancelled or has no more memory, or the database was dropped.
     pub fn check(&self) -> Result<(), StorageError> {
         self.state.instance.check_open()?;
+        self.state.instance.tenant_key().map_or(Ok(()), |key| key.check_client())?;
         match self.cancel {
             Some(cancel) if cancel.is_cancelled() => Err(StorageError::Cancelled),
             _ => Ok(coffer_memory::check()?),

@@ -62,6 +62,7 @@ impl Tenants {
         let key_state = self.databases.key_state(key.tenant());
         let before = key_state.state_and_version();
         match key_state.key() {
+            Some(held) if held.client_refusal().is_some() => return false,
             Some(held) => held.update(key, sealing),
             None if self.databases.keyring().encryption_enabled() => {
                 key_state.take(|| HeldKey::new(key, sealing))
@@ -181,6 +182,29 @@ impl Tenants {
         }
         // Every successful probe ends here, hundreds of times a second, and must not wake all who wait for a change.
         key_state.request_review();
+    }
+
+    /// Answers all requests of a tenant's clients with `refusal` from now on, also those that are running. Waits for no disk.
+    ///
+    /// Returns whether this member holds the key, and the caller must remove the key with [`Tenants::lock`]. Until that has
+    /// succeeded, the tenant is [being locked](Tenants::is_locking) and accepts no key.
+    #[must_use]
+    pub fn begin_lock(&self, tenant: TenantId, refusal: DocumentError) -> bool {
+        let key_state = self.databases.key_state(tenant);
+        let Some(key) = key_state.key() else {
+            // Without a key, there is nothing to flush or to close.
+            self.lock(tenant, refusal);
+            return false;
+        };
+        let is_first = key.refuse_clients(refusal);
+        drop(key);
+        key_state.announce();
+        is_first
+    }
+
+    /// Whether a lock of the tenant has begun, and the key is still in memory. Waits for no disk.
+    pub fn is_locking(&self, tenant: TenantId) -> bool {
+        self.databases.key_state(tenant).refusal_while_locking().is_some()
     }
 
     /// Gives a tenant's key up, and closes its databases. Their requests get `refusal`. Blocks.

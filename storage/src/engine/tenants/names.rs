@@ -54,18 +54,20 @@ impl Tenants {
         }
     }
 
-    /// Whether memory may keep nothing of the database with this name: it is locked, and not about to open. Nobody would
+    /// Whether memory may keep nothing of the database with this name: it is being locked, or is locked and not about to open. Nobody would
     /// notice the revocation of an idle tenant.
     pub fn is_shut(&self, name: &str) -> bool {
         // A cursor can outlive a drop.
         let Some(slot) = self.slot_named(name) else { return self.check_new_name(name).is_err() };
         slot.is_refused()
+            || slot.lock().is_some_and(|lock| lock.key_state.refusal_while_locking().is_some())
             || slot.lock().is_some_and(|lock| lock.is_locked() && lock.key_state.last_wanted().is_none())
     }
 
     /// The error that requests for the database with this name get, if its tenant is locked.
     pub fn refusal(&self, name: &str) -> Option<DocumentError> {
-        self.databases.key_state(self.of_name(name)?).refusal()
+        let key_state = self.databases.key_state(self.of_name(name)?);
+        key_state.refusal_while_locking().or_else(|| key_state.refusal())
     }
 
     /// The tenant under whose key the database with this name is, or would be created.
