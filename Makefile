@@ -176,11 +176,12 @@ scale: bench-programs ## Measure sets of production size with optimized programs
 		MONGOD="$(MONGOD)" COFFER_ADMIN_PROGRAM="$(CURDIR)/bin/coffer-admin" \
 		$(CARGO) test $(TESTS) --test processes --test served -- --ignored --nocapture --test-threads 1 "scale::$$step::"; done
 
-soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for planted bugs, random lives of tenants, long chaos tests without and with tenants, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for planted bugs, revocations with default times, random lives of tenants, long chaos tests without and with tenants, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
 	first=$(or $(SEED),$$SRANDOM); for name in $(SIMULATIONS); do \
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
 	$(CARGO) test $(TESTS) --test processes -- --ignored planted_bugs::
+	$(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 kill_switch::
 	COFFER_TEST_MODEL_MINUTES="$(MINUTES)" $(CARGO) test $(TESTS) --lib -- --ignored --nocapture tenants::model::random_lives
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 	bin/chaos/coffer-chaos run --tenants --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)/tenants" $(if $(SEED),--seed "$(SEED)")

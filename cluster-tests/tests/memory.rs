@@ -18,7 +18,7 @@ const REVOKED: i32 = 77;
 const PAUSED: &str = "paused before the exit";
 
 async fn serving(name: &str) -> anyhow::Result<Cluster> {
-    let mut cluster = ClusterBuilder::new(name).members(1).prepare().await?;
+    let mut cluster = ClusterBuilder::new(name).members(1).chaos_build().prepare().await?;
     let go = cluster.folder().join("go");
     cluster.member_mut(1).environment("COFFER_TEST_PAUSE_BEFORE_EXIT", go.to_str().unwrap_or_default());
     cluster.start_all()?;
@@ -70,6 +70,21 @@ async fn a_revoked_member_leaves_no_key_in_its_memory() -> anyhow::Result<()> {
     cluster.kms().disable()?;
     let left = at_the_pause(&mut cluster, &needles).await?;
     assert!(left.is_empty(), "{left:#?}");
+    fs::write(cluster.folder().join("go"), "")?;
+    assert_eq!(cluster.member_mut(1).exited(SOON).await?.code(), Some(REVOKED));
+    cluster.finish_expecting(&["denied", "Denied", "revoked", "DisabledException"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_member_whose_disk_hangs_wipes_the_keys_that_it_cannot_drop() -> anyhow::Result<()> {
+    let mut cluster = serving("memory-hung").await?;
+    let (needles, _) = keys_in_memory(&mut cluster).await?;
+    cluster.member(1).chaos("disk hang").await?;
+    cluster.kms().disable()?;
+    let left = at_the_pause(&mut cluster, &needles).await?;
+    assert!(left.is_empty(), "{left:#?}");
+    let log = cluster.member(1).output();
+    assert!(log.contains("the shutdown has not finished") && !log.contains("can't wipe all keys"), "{log}");
     fs::write(cluster.folder().join("go"), "")?;
     assert_eq!(cluster.member_mut(1).exited(SOON).await?.code(), Some(REVOKED));
     cluster.finish_expecting(&["denied", "Denied", "revoked", "DisabledException"])

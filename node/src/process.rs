@@ -10,7 +10,7 @@ use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpabl
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::exit::Exit;
-use crate::test_pause;
+use crate::{logging, test_pause};
 
 /// Files that a member with a few hundred databases keeps open.
 const WANTED_FILES: u64 = 16_384;
@@ -72,35 +72,79 @@ fn connections_within(files: usize, configured: usize) -> usize {
 /// What an orderly end may take beyond its time, for the audit log and the last destructors.
 const END_GRACE: Duration = Duration::from_secs(3);
 
-/// How long the last line of the log may take.
-const LAST_LINE: Duration = Duration::from_millis(100);
+/// How long the last lines of the log may take in an orderly exit.
+const LAST_LINES: Duration = Duration::from_secs(1);
+
+/// How long the last lines of the log may take in a process that can't stop in order.
+const LAST_LINES_IN_HASTE: Duration = Duration::from_millis(200);
 
 /// Ends the process without the C++ destructors of `exit`: RocksDB's waits for its background threads, which can hang on the disk.
-#[expect(unsafe_code, reason = "the standard library has no `_exit`")]
 pub fn end(exit: Exit) -> ! {
     drop(io::stdout().flush());
+    logging::flush(LAST_LINES);
+    exit_now(exit)
+}
+
+#[expect(unsafe_code, reason = "the standard library has no `_exit`")]
+fn exit_now(exit: Exit) -> ! {
     // SAFETY: it has no preconditions.
     unsafe { libc::_exit(exit.code().into()) }
 }
 
-/// Ends the process shortly after `time`, unless it has ended by then: any lock or destructor can wait for a disk that hangs.
+/// Wipes all keys and ends the process shortly after `time`, unless the process has ended by then: any lock or destructor can wait for a
+/// disk that hangs.
 #[expect(clippy::disallowed_methods, reason = "a deadline that must not depend on the runtime")]
 pub(crate) fn end_after(time: Duration, exit: Exit, restarts: bool) {
-    if test_pause::is_set() {
-        return;
-    }
     // A member that hangs instead of restarting must be started by its supervisor.
     let exit = if restarts { Exit::Storage } else { exit };
     let watchdog = thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
         thread::sleep(time + END_GRACE);
-        // The log can be on that disk too.
-        let notify = move || tracing::warn!(status = exit.code(), reason = %exit, "the process exits, although the shutdown has not finished");
-        drop(thread::Builder::new().spawn(notify));
-        thread::sleep(LAST_LINE);
-        end(exit)
+        if !test_pause::has_begun() {
+            end_unfinished(exit)
+        }
     });
     if let Err(error) = watchdog {
         tracing::warn!(%error, "can't limit the time until the exit");
+        if exit == Exit::Revoked {
+            end_unfinished(exit)
+        }
+    }
+}
+
+/// Ends a process whose threads still hold keys.
+fn end_unfinished(exit: Exit) -> ! {
+    tracing::warn!(status = exit.code(), reason = %exit, "the process exits, although the shutdown has not finished");
+    wipe_keys_for_good();
+    test_pause::before_exit();
+    logging::flush(LAST_LINES_IN_HASTE);
+    exit_now(exit)
+}
+
+/// Wipes all keys, and replaces this process as [`restart`] does. A process that can't be replaced ends.
+pub(crate) fn restart_at_once() -> ! {
+    wipe_keys_for_good();
+    let error = restart();
+    tracing::error!(%error, "can't restart this program: restart it manually");
+    end(Exit::Storage)
+}
+
+/// Wipes all keys of the process. A thread that reaches for a key afterwards stands still until the process ends, so the caller must end
+/// the process without using or dropping a key.
+#[expect(unsafe_code, reason = "the standard library can't handle SIGSEGV")]
+fn wipe_keys_for_good() {
+    extern "C" fn stand_still(_signal: libc::c_int) {
+        loop {
+            // SAFETY: `pause` has no preconditions, and may be called in a signal handler (signal-safety(7)).
+            unsafe { libc::pause() };
+        }
+    }
+    // SAFETY: the handler never returns, so no thread continues after its access to a key. Both callers use no key any more.
+    let wiped = unsafe {
+        libc::signal(libc::SIGSEGV, stand_still as extern "C" fn(libc::c_int) as libc::sighandler_t);
+        coffer_keyring::secret::wipe_all_keys()
+    };
+    if let Err(error) = wiped {
+        tracing::warn!(%error, "can't wipe all keys: the rest stays in memory until the process has ended");
     }
 }
 
@@ -116,6 +160,7 @@ pub(crate) fn restart() -> io::Error {
     if let Some(name) = arguments.next() {
         command.arg0(name);
     }
+    logging::flush(LAST_LINES_IN_HASTE);
     command.args(arguments).exec()
 }
 
@@ -130,6 +175,7 @@ pub fn abort_on_panic() {
             return tracing::error!(place, message, "a panic: this is a bug of cofferd; one write fails");
         }
         tracing::error!(place, message, "a panic: this is a bug of cofferd; the process ends");
+        logging::flush(LAST_LINES);
         std::process::abort();
     }));
 }

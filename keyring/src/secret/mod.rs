@@ -9,6 +9,7 @@
 mod arena;
 mod derive;
 mod key;
+mod last_wipe;
 mod mac;
 mod page;
 mod scrub;
@@ -19,6 +20,7 @@ mod wrap;
 pub use self::arena::SecretArena;
 pub(crate) use self::derive::derive_key;
 pub use self::key::SecretKey;
+pub use self::last_wipe::wipe_all_keys;
 pub(crate) use self::mac::MacKey;
 pub use self::scrub::on_scrubbed_stack;
 pub use self::slots::{Slot, Slots};

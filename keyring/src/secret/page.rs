@@ -12,8 +12,10 @@ use std::ptr::NonNull;
 use rustix::mm::{Advice, MapFlags, ProtFlags};
 use zeroize::Zeroize;
 
+use super::last_wipe;
+
 /// The size of a mapping: the page size on x86-64. On systems with larger pages, the kernel rounds the size up.
-const PAGE_LEN: usize = 4096;
+pub(super) const PAGE_LEN: usize = 4096;
 
 /// A page of slots of `N` bytes each.
 pub(super) struct LockedPage<const N: usize> {
@@ -48,6 +50,7 @@ impl<const N: usize> LockedPage<N> {
         }?;
         let start = NonNull::new(address.cast()).ok_or_else(|| io::Error::other("mapped at null"))?;
         let page = Self { start };
+        last_wipe::register(address);
         // SAFETY: the range is the new mapping; the advice changes no content.
         let excluded_from_dumps = unsafe { rustix::mm::madvise(address, PAGE_LEN, Advice::LinuxDontDump) };
         // SAFETY: the range is the new mapping.
@@ -75,6 +78,7 @@ impl<const N: usize> LockedPage<N> {
 
 impl<const N: usize> Drop for LockedPage<N> {
     fn drop(&mut self) {
+        last_wipe::unregister(self.start.as_ptr().cast());
         // SAFETY: the mapping is ours and no longer borrowed, and every slot was wiped by its owner. Unmapping also
         // unlocks the page, and can only fail for a range that is not mapped.
         let _ = unsafe { rustix::mm::munmap(self.start.as_ptr().cast(), PAGE_LEN) };

@@ -1,6 +1,9 @@
 //! Accepts a limited number of connections, and detects the protocol of each connection.
 //!
-//! Invariant: a connection that doesn't start a protocol in time is closed; otherwise silent connections could use up the limit.
+//! Invariants:
+//! - A connection that doesn't start a protocol in time is closed; otherwise silent connections could use up the limit.
+//! - A connection from before a revocation of the customer key sends no byte after it. That ends all replies, cursors and streams that
+//!   are under way, in both protocols. On later connections, the services refuse clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,6 +14,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use coffer_access::Remote;
+use coffer_replica::Member;
 use coffer_tls::{MemberTls, Stream};
 use coffer_wire::Protocol;
 use socket2::{SockRef, TcpKeepalive};
@@ -41,6 +45,8 @@ pub struct Connection {
     first: BytesMut,
     /// The client or peer at the other end.
     pub remote: Arc<Remote>,
+    /// The member whose revocation ends this connection; `None` if the connection was accepted after the revocation.
+    member: Option<Arc<Member>>,
     /// The connection's permit, held until the connection closes. With TLS, the connection inside of `stream` holds the permit.
     _place: Option<OwnedSemaphorePermit>,
 }
@@ -49,6 +55,7 @@ pub struct Connection {
 pub async fn accept(
     listener: &TcpListener,
     places: &Arc<Semaphore>,
+    member: &Arc<Member>,
     register: impl FnOnce(SocketAddr) -> Arc<Remote>,
 ) -> Option<Connection> {
     let (stream, address) = loop {
@@ -69,7 +76,8 @@ pub async fn accept(
     if let Ok(own) = stream.local_addr() {
         remote.called.get_or_init(|| own.ip());
     }
-    Some(Connection { stream: Box::new(stream), first: BytesMut::new(), remote, _place: Some(place) })
+    let member = member.check_not_revoked().ok().map(|()| member.clone());
+    Some(Connection { stream: Box::new(stream), first: BytesMut::new(), remote, member, _place: Some(place) })
 }
 
 impl Connection {
@@ -95,9 +103,10 @@ impl Connection {
         }
     }
 
-    /// Fails once the connection was displaced, or the connection's certificate revoked.
+    /// Fails once the connection was displaced, or the connection's certificate or the customer key was revoked.
     fn check(&self, cx: &Context<'_>) -> io::Result<()> {
-        if self.remote.is_dismissed(cx.waker()) {
+        let is_revoked = self.member.as_ref().is_some_and(|member| member.check_not_revoked().is_err());
+        if is_revoked || self.remote.is_dismissed(cx.waker()) {
             Err(io::ErrorKind::ConnectionAborted.into())
         } else {
             Ok(())
@@ -112,7 +121,8 @@ impl Connection {
         let remote = self.remote.clone();
         let (stream, certificate) = timeout(limit, tls.accept(self)).await??;
         remote.set_tls(certificate);
-        Ok(Self { stream, first: BytesMut::new(), remote, _place: None })
+        // The connection inside of `stream` watches for a revocation.
+        Ok(Self { stream, first: BytesMut::new(), remote, member: None, _place: None })
     }
 }
 
@@ -179,8 +189,8 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(50);
 
     async fn accept(listener: &TcpListener, places: &Arc<Semaphore>) -> Option<Connection> {
-        super::accept(listener, places, |address| crate::server::tests::unprotected().connected(address, 1))
-            .await
+        let access = crate::server::tests::unprotected();
+        super::accept(listener, places, &access.member, |address| access.connected(address, 1)).await
     }
 
     async fn connect(sent: &[u8]) -> (TcpStream, Connection) {
@@ -197,6 +207,26 @@ mod tests {
             let detected = timeout(LONG, held.detect(limit)).await.unwrap();
             assert_eq!(detected.unwrap_err().kind(), io::ErrorKind::TimedOut, "after {} bytes", sent.len());
         }
+    }
+
+    #[tokio::test]
+    async fn a_revocation_ends_only_the_connections_from_before_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let access = crate::server::tests::unprotected();
+        let places = Arc::new(Semaphore::new(2));
+        let open = async || {
+            let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            let accepted =
+                super::accept(&listener, &places, &access.member, |from| access.connected(from, 2));
+            (client, accepted.await.unwrap())
+        };
+        let (_client, mut earlier) = open().await;
+        earlier.write_all(b"the first half of a reply").await.unwrap();
+        access.member.note_revocation("the key is disabled".to_owned());
+        let refused = earlier.write_all(b"the second half").await.unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::ConnectionAborted);
+        let (_client, mut later) = open().await;
+        later.write_all(b"a refusal").await.unwrap();
     }
 
     #[tokio::test]

@@ -108,10 +108,11 @@ impl Unseal {
                     let accessible = seen.verdict == Verdict::Accessible;
                     // The home Region has given a conclusive answer, so clear the stored duration of its outage.
                     if region == *rounds.key().home() && !seen.cut && seen.verdict != Verdict::NoVerdict {
-                        key.store_home_outage(rounds.key(), None);
+                        key.remember_home_outage(rounds.key(), None);
                     }
                     rounds.answered(origin.elapsed(), seen);
                     key.remember_denials(&rounds.key().cmk, rounds.denied());
+                    key.save_state_files();
                     show_sealed(&self.keys, &rounds, origin);
                     show_alerts(&self.keys, &rounds.alerts());
                     let keyring = match keyring {
@@ -133,6 +134,7 @@ impl Unseal {
                     reported = key.inbox().next() => {
                         rounds.reported(&reported.region);
                         key.remember_denials(&rounds.key().cmk, rounds.denied());
+                        key.save_state_files();
                     }
                     // The key settings, an operator's choice of Region or the trusted key have changed, so retry at
                     // once. `changed` can't fail, because `key` owns the sender.

@@ -25,7 +25,7 @@ pub(crate) struct Host {
     /// The places at which a test can stop the member. Empty in shipped programs.
     pub(crate) pause_points: PausePoints,
     /// The process that the member may end or replace.
-    pub(crate) process: Box<dyn Process>,
+    pub(crate) process: Arc<dyn Process>,
 }
 
 impl Host {
@@ -39,17 +39,18 @@ impl Host {
             disk: machine_disk(),
             access: config.access_settings()?,
             pause_points: PausePoints::default(),
-            process: Box::new(ThisProcess),
+            process: Arc::new(ThisProcess),
         })
     }
 }
 
 /// The last resorts of a member that can't stop in order. Members in a test share a process, so they must not really use either.
 pub(crate) trait Process: Send + Sync {
-    /// Ends the process with `exit` if the process still runs after `time`. `restarts` says that the member means to start again.
+    /// Wipes all keys and ends the process with `exit` if the process still runs shortly after `time`. `restarts` says that the member means to start again.
     fn end_after(&self, time: Duration, exit: Exit, restarts: bool);
 
-    /// Replaces the process by a new one at once, without closing anything. Returns only on failure, with the reason.
+    /// Wipes all keys and replaces the process by a new one at once, without closing anything. Returns only if the process goes on, with
+    /// the reason.
     fn restart(&self) -> io::Error;
 }
 
@@ -61,6 +62,6 @@ impl Process for ThisProcess {
     }
 
     fn restart(&self) -> io::Error {
-        process::restart()
+        process::restart_at_once()
     }
 }

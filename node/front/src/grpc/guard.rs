@@ -110,6 +110,7 @@ impl Entrance {
     /// Admits a plain call that this member executes, if there are no TLS, logins and password to check or to wait for.
     fn admit_at_once(&self, request: &mut Request<Body>) -> bool {
         if !self.access.settings.is_open()
+            || self.access.member.check_not_revoked().is_err()
             || check_replica_set(&self.access.member, request.headers_mut()).is_err()
         {
             return false;
@@ -146,6 +147,7 @@ impl Entrance {
         };
         // The status is how a driver finds out that a member belongs to another replica set.
         if client.call != "Admin/Status" && !client.call.starts_with("Health/") {
+            access.member.check_not_revoked().map_err(|refusal| refused(refusal.into()))?;
             check_replica_set(&access.member, &mut head.headers).map_err(to_status)?;
         }
         let mut body = self.plain_body(&client.who, head, body)?;

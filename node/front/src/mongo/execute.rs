@@ -38,6 +38,7 @@ pub fn argument<'a>(request: &'a Request, name: &str) -> Option<RawBsonRef<'a>> 
 /// Those of the command.
 pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> Result<Reply, ServiceError> {
     context.access.check_transport(&caller.identity.remote)?;
+    context.member.check_not_revoked()?;
     // Drivers expect no limit but their `maxTimeMS`, and disconnect when they give up.
     let deadline = Deadline::after(context.member.limits().max_deadline);
     let mut first_failure = None;

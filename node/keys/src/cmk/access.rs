@@ -9,19 +9,22 @@ use coffer_keyring::kms::{Finding, KeyName, Kms, MultiRegion, Region, Service, h
 use coffer_keyring::{MemberId, WrapInfo};
 use coffer_proto::internal::v1::SettingsRecord;
 use coffer_verdict::{Alert, ChangeRefused, KeyStoreRule, WatchedKey};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::absent::AbsentKms;
-use super::denied_file::DeniedFile;
+use super::denied_file::Denials;
 use super::inbox::Inbox;
 use super::observer::{KeyEvent, KeyObserver};
 use super::provider::{ProviderError, build};
 use super::region_override::RegionOverride;
+use super::runtimes::{Runtimes, confine};
 use super::section::{EncryptionSection, Provider};
 use super::seed::seed;
-use super::silent_file::SilentFile;
+use super::silent_file::HomeOutage;
 use super::small_file::SmallFile;
+use super::state_file::StateFile;
 
 /// This member's use of the customer key: the settings, the KMS client, the active Region. Shared by the boot, the key
 /// monitor and the services.
@@ -33,16 +36,19 @@ pub struct KeyAccess {
     /// the trusted key.
     changes: watch::Sender<u64>,
     inbox: Inbox,
-    files: Mutex<Option<Files>>,
+    files: OnceLock<Files>,
+    /// `None` in programs that monitor no key, such as `cofferd restore`.
+    runtimes: Option<Runtimes>,
     observer: OnceLock<Arc<dyn KeyObserver>>,
     key_store: OnceLock<KeyStoreRule>,
 }
 
 /// The files next to the keystore.
 struct Files {
-    denied: DeniedFile,
-    silent: SilentFile,
-    choice: SmallFile,
+    denied: StateFile<Denials>,
+    silent: StateFile<HomeOutage>,
+    /// The Region override. The lock is held while the file is written, so the key's monitor must not take it.
+    choice: Mutex<SmallFile>,
 }
 
 struct InForce {
@@ -71,13 +77,25 @@ impl KeyAccess {
     /// The provider can't be set up. With encryption off that is no error, and a provider that rejects every call is
     /// used instead.
     pub fn new(config: &EncryptionSection, member: MemberId) -> Result<Arc<Self>, ProviderError> {
+        Self::monitored(config, member, None)
+    }
+
+    /// As [`Self::new`], for a member whose monitors and calls to key services run on `runtimes`.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn monitored(
+        config: &EncryptionSection,
+        member: MemberId,
+        runtimes: Option<Runtimes>,
+    ) -> Result<Arc<Self>, ProviderError> {
         let settings = seed(config);
         let kms: Arc<dyn Kms> = match build(config, member, &settings) {
             Ok(kms) => kms,
             Err(error) if !config.enabled => Arc::new(AbsentKms(error.to_string())),
             Err(error) => return Err(error),
         };
-        Ok(Self::with(config, member, kms))
+        Ok(Self::assemble(config, member, kms, runtimes))
     }
 
     /// Creates the key access for a member with encryption off and no key service.
@@ -88,7 +106,17 @@ impl KeyAccess {
 
     /// Creates the key access with the caller's KMS client, which is used until new settings need another client.
     pub fn with(config: &EncryptionSection, member: MemberId, kms: Arc<dyn Kms>) -> Arc<Self> {
+        Self::assemble(config, member, kms, None)
+    }
+
+    fn assemble(
+        config: &EncryptionSection,
+        member: MemberId,
+        kms: Arc<dyn Kms>,
+        runtimes: Option<Runtimes>,
+    ) -> Arc<Self> {
         let settings = Arc::new(seed(config));
+        let kms = confine(kms, runtimes.as_ref().map(|runtimes| &runtimes.set_monitor));
         let state = InForce {
             kms_settings: settings.clone(),
             settings,
@@ -108,7 +136,8 @@ impl KeyAccess {
             state: RwLock::new(state),
             changes: watch::channel(0).0,
             inbox: Inbox::default(),
-            files: Mutex::new(None),
+            files: OnceLock::new(),
+            runtimes,
             observer: OnceLock::new(),
             key_store: OnceLock::new(),
         })
@@ -130,8 +159,21 @@ impl KeyAccess {
                 tracing::error!(%error, path = %choice.path().display(), "can't read the Region override");
             }
         }
-        *self.files.lock() =
-            Some(Files { denied: DeniedFile::open(dir), silent: SilentFile::open(dir), choice });
+        self.files.get_or_init(|| Files {
+            denied: StateFile::of_denials(dir),
+            silent: StateFile::of_home_outage(dir),
+            choice: Mutex::new(choice),
+        });
+    }
+
+    /// The runtime for work that may wait for a disk or for Raft, and so must leave the threads of the monitors.
+    pub(crate) fn member_runtime(&self) -> Handle {
+        self.runtimes.as_ref().map_or_else(Handle::current, |runtimes| runtimes.member.clone())
+    }
+
+    /// The runtime of the tenants' monitors; `None` in programs that monitor no key.
+    pub(crate) fn tenant_runtime(&self) -> Option<&Handle> {
+        self.runtimes.as_ref().map(|runtimes| &runtimes.tenant_monitors)
     }
 
     /// Returns this member's local configuration: provider, endpoints and timeouts.
@@ -306,7 +348,8 @@ impl KeyAccess {
             return Ok(state.kms.clone());
         }
         drop(state);
-        build(&self.config, self.member, settings)
+        let runtime = self.runtimes.as_ref().map(|runtimes| &runtimes.set_monitor);
+        Ok(confine(build(&self.config, self.member, settings)?, runtime))
     }
 
     /// Applies `settings` if their version is newer than the current version. A Region override ends if the new
@@ -399,14 +442,14 @@ impl KeyAccess {
     pub fn choose(&self, region: Option<Region>, by: &str) -> Result<Option<RegionOverride>, String> {
         let version = self.settings().version;
         let choice = region.clone().map(|region| RegionOverride::new(region, version));
-        if let Some(files) = self.files.lock().as_ref() {
+        if let Some(file) = self.choice_file() {
             let written = match &choice {
                 // A member without a keystore directory keeps the override only in memory.
-                Some(choice) if files.choice.dir_exists() => files.choice.replace(choice),
+                Some(choice) if file.dir_exists() => file.replace(choice),
                 Some(_) => Ok(()),
-                None => files.choice.remove(),
+                None => file.remove(),
             };
-            written.map_err(|error| format!("{}: {error}", files.choice.path().display()))?;
+            written.map_err(|error| format!("{}: {error}", file.path().display()))?;
         }
         self.state.write().choice.clone_from(&choice);
         self.event(&KeyEvent::Chosen { region, by: Some(by.to_owned()) });
@@ -429,28 +472,41 @@ impl KeyAccess {
     /// Returns the Regions with a stored denial of the monitored key. Stored denials survive a restart.
     pub fn remembered_denials(&self) -> BTreeSet<Region> {
         let Some(key) = self.watched() else { return BTreeSet::new() };
-        self.files.lock().as_ref().map(|files| files.denied.of(&key.cmk)).unwrap_or_default()
+        self.files.get().map(|files| files.denied.denials_of(&key.cmk)).unwrap_or_default()
     }
 
-    /// Records `regions` as the pending denials of `cmk`, and stores them so that they survive a restart.
+    /// Records `regions` as the pending denials of `cmk`. They survive a restart after [`Self::save_state_files`].
     pub fn remember_denials(&self, cmk: &KeyName, regions: &BTreeSet<Region>) {
         self.state.write().pending = regions.first().cloned();
-        if let Some(files) = self.files.lock().as_mut() {
-            files.denied.set(cmk, regions);
+        if let Some(files) = self.files.get() {
+            files.denied.set_denials(cmk, regions);
         }
     }
 
     /// Returns how long the home Region has been unreachable according to `silent.json`, which survives a restart.
     pub fn stored_home_outage(&self) -> Duration {
         let Some(key) = self.watched() else { return Duration::ZERO };
-        self.files.lock().as_ref().map(|files| files.silent.lasts(&key.cmk, key.home())).unwrap_or_default()
+        self.files.get().map(|files| files.silent.lasts(&key.cmk, key.home())).unwrap_or_default()
     }
 
-    /// Stores that the home Region of `key` has been unreachable for `lasts`. `None` means that the Region has
-    /// answered.
-    pub fn store_home_outage(&self, key: &WatchedKey, lasts: Option<Duration>) {
-        if let Some(files) = self.files.lock().as_mut() {
-            files.silent.set(&key.cmk, key.home(), lasts);
+    /// Records that the home Region of `key` has been unreachable for `lasts`. `None` means that the Region has answered. The record
+    /// survives a restart after [`Self::save_state_files`].
+    pub fn remember_home_outage(&self, key: &WatchedKey, lasts: Option<Duration>) {
+        if let Some(files) = self.files.get() {
+            files.silent.set_outage(&key.cmk, key.home(), lasts);
+        }
+    }
+
+    /// Whether [`Self::save_state_files`] has something to write.
+    pub(super) fn has_unsaved_state(&self) -> bool {
+        self.files.get().is_some_and(|files| files.denied.needs_save() || files.silent.needs_save())
+    }
+
+    /// Writes the denials and the outage of the home Region, if they have changed. Blocks. A failure is logged.
+    pub fn save_state_files(&self) {
+        if let Some(files) = self.files.get() {
+            files.denied.save();
+            files.silent.save();
         }
     }
 
@@ -476,22 +532,26 @@ impl KeyAccess {
         (state.alerts != *alerts).then(|| std::mem::replace(&mut state.alerts, alerts.clone()))
     }
 
+    fn choice_file(&self) -> Option<MutexGuard<'_, SmallFile>> {
+        self.files.get().map(|files| files.choice.lock())
+    }
+
     fn store_choice(&self, choice: &RegionOverride) {
-        if let Some(files) = self.files.lock().as_ref()
-            && files.choice.dir_exists()
-            && let Err(error) = files.choice.replace(choice)
+        if let Some(file) = self.choice_file()
+            && file.dir_exists()
+            && let Err(error) = file.replace(choice)
         {
-            tracing::error!(%error, path = %files.choice.path().display(), "can't store the Region override");
+            tracing::error!(%error, path = %file.path().display(), "can't store the Region override");
         }
     }
 
     fn forget_choice(&self) {
         tracing::info!("the new settings of the replica set end the Region override");
         self.event(&KeyEvent::Chosen { region: None, by: None });
-        if let Some(files) = self.files.lock().as_ref()
-            && let Err(error) = files.choice.remove()
+        if let Some(file) = self.choice_file()
+            && let Err(error) = file.remove()
         {
-            tracing::error!(%error, path = %files.choice.path().display(), "can't delete the stored Region override");
+            tracing::error!(%error, path = %file.path().display(), "can't delete the stored Region override");
         }
     }
 

@@ -17,11 +17,12 @@ use coffer_keyring::kms::{KeyName, Region};
 use serde::{Deserialize, Serialize};
 
 use super::small_file::SmallFile;
+use super::state_file::StateFile;
 
 const FORMAT: u32 = 1;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Content {
+pub(super) struct Denials {
     format: u32,
     denied: Vec<Entry>,
 }
@@ -33,66 +34,41 @@ struct Entry {
     since: Timestamp,
 }
 
-/// The stored denials, with a copy in memory.
-#[derive(Debug)]
-pub(super) struct DeniedFile {
-    file: SmallFile,
-    entries: Vec<Entry>,
-    /// Whether the last write has failed, so that the next `set` must write even without a change.
-    write_failed: bool,
-}
-
-impl DeniedFile {
+impl StateFile<Denials> {
     /// Opens the file in the keyring directory `dir`.
-    pub(super) fn open(dir: &Path) -> Self {
-        let file = SmallFile::new(dir.join("denied.json"));
-        let entries = match file.read::<Content>() {
-            Ok(content) => content.map(|content| content.denied).unwrap_or_default(),
-            Err(error) => {
-                // Whoever can damage the file could as well delete it, so refusing to start would gain nothing.
-                let path = file.path().display();
-                tracing::error!(%error, %path, "can't read the stored denials: an earlier denial may be lost");
-                Vec::new()
-            }
-        };
-        Self { file, entries, write_failed: false }
+    pub(super) fn of_denials(dir: &Path) -> Self {
+        Self::open(SmallFile::new(dir.join("denied.json")), "the stored denials")
     }
 
     /// The Regions in which `key` was denied.
-    pub(super) fn of(&self, key: &KeyName) -> BTreeSet<Region> {
-        self.entries.iter().filter(|entry| entry.key == key.id()).map(|entry| entry.region.clone()).collect()
+    pub(super) fn denials_of(&self, key: &KeyName) -> BTreeSet<Region> {
+        self.entries_of(key).into_iter().map(|entry| entry.region).collect()
     }
 
-    /// Stores exactly the denials `regions` of `key`. Writes only changes, and only if there is a keystore: a member
-    /// without keys has nothing to protect.
-    pub(super) fn set(&mut self, key: &KeyName, regions: &BTreeSet<Region>) {
-        if (self.of(key) == *regions && !self.write_failed) || !self.file.dir_exists() {
+    /// Makes `regions` the denials of `key`, and forgets those of other keys. A denial that is known already keeps its time.
+    pub(super) fn set_denials(&self, key: &KeyName, regions: &BTreeSet<Region>) {
+        if self.denials_of(key) == *regions {
             return;
         }
-        let id = key.id();
-        self.entries.retain(|entry| entry.key == id && regions.contains(&entry.region));
-        for region in regions {
-            if !self.entries.iter().any(|entry| entry.region == *region) {
-                let entry = Entry { key: id.to_owned(), region: region.clone(), since: Timestamp::now() };
-                self.entries.push(entry);
+        let known = self.entries_of(key);
+        let entry = |region: &Region| {
+            let since = known.iter().find(|entry| entry.region == *region).map(|entry| entry.since);
+            Entry {
+                key: key.id().to_owned(),
+                region: region.clone(),
+                since: since.unwrap_or_else(Timestamp::now),
             }
-        }
-        let written = if self.entries.is_empty() {
-            self.file.remove()
-        } else {
-            self.file.replace(&Content { format: FORMAT, denied: self.entries.clone() })
         };
-        let before = std::mem::replace(&mut self.write_failed, written.is_err());
-        if let Err(error) = written.as_ref().map_err(|error| error.to_string())
-            && !before
-        {
-            let path = self.file.path().display();
-            tracing::error!(
-                error,
-                %path,
-                "can't write the stored denials, so a restart would use outdated ones; retrying"
-            );
-        }
+        let denied = Vec::from_iter(regions.iter().map(entry));
+        self.set((!denied.is_empty()).then_some(Denials { format: FORMAT, denied }));
+    }
+
+    fn entries_of(&self, key: &KeyName) -> Vec<Entry> {
+        self.get()
+            .into_iter()
+            .flat_map(|denials| denials.denied)
+            .filter(|entry| entry.key == key.id())
+            .collect()
     }
 }
 
@@ -111,45 +87,19 @@ mod tests {
         let home = Region::parse("eu-central-1").unwrap();
         let away = Region::parse("eu-west-1").unwrap();
         let both: BTreeSet<_> = [home.clone(), away].into();
-        let mut file = DeniedFile::open(dir.path());
-        assert!(file.of(&key('0')).is_empty());
-        file.set(&key('0'), &both);
-        let mut again = DeniedFile::open(dir.path());
-        assert_eq!(again.of(&key('0')), both);
-        assert!(again.of(&key('1')).is_empty(), "it is about one key");
-        again.set(&key('0'), &[home.clone()].into());
-        assert_eq!(DeniedFile::open(dir.path()).of(&key('0')), [home].into());
-        again.set(&key('0'), &BTreeSet::new());
+        let stored = || StateFile::of_denials(dir.path());
+        let store = |regions: &BTreeSet<Region>| {
+            let file = stored();
+            file.set_denials(&key('0'), regions);
+            file.save();
+        };
+        assert!(stored().denials_of(&key('0')).is_empty());
+        store(&both);
+        assert_eq!(stored().denials_of(&key('0')), both);
+        assert!(stored().denials_of(&key('1')).is_empty(), "a denial is about one key");
+        store(&[home.clone()].into());
+        assert_eq!(stored().denials_of(&key('0')), [home].into());
+        store(&BTreeSet::new());
         assert!(!dir.path().join("denied.json").exists());
-    }
-
-    #[test]
-    fn a_member_without_a_keystore_writes_nothing() {
-        let dir = tempfile::tempdir().unwrap();
-        let home = Region::parse("eu-central-1").unwrap();
-        let mut file = DeniedFile::open(&dir.path().join("keyring"));
-        file.set(&key('0'), &[home].into());
-        assert!(!dir.path().join("keyring").exists());
-    }
-
-    #[test]
-    fn what_could_not_be_written_is_written_later() {
-        let dir = tempfile::tempdir().unwrap();
-        let home: BTreeSet<_> = [Region::parse("eu-central-1").unwrap()].into();
-        let in_the_way = dir.path().join("denied.new");
-        std::fs::create_dir(&in_the_way).unwrap();
-        let mut file = DeniedFile::open(dir.path());
-        file.set(&key('0'), &home);
-        assert!(DeniedFile::open(dir.path()).of(&key('0')).is_empty());
-        std::fs::remove_dir(&in_the_way).unwrap();
-        file.set(&key('0'), &home);
-        assert_eq!(DeniedFile::open(dir.path()).of(&key('0')), home);
-    }
-
-    #[test]
-    fn a_damaged_file_is_as_none() {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("denied.json"), "{").unwrap();
-        assert!(DeniedFile::open(dir.path()).of(&key('0')).is_empty());
     }
 }

@@ -17,12 +17,14 @@ mod observer;
 mod provider;
 mod region_override;
 mod report;
+mod runtimes;
 mod section;
 mod seed;
 mod show;
 mod silent_file;
 mod small_file;
 mod standby;
+mod state_file;
 
 pub use access::KeyAccess;
 pub use calls::{kms_override, name_key, replica_regions, tell_denied, warnings};
@@ -35,6 +37,7 @@ pub use observer::{KeyEvent, KeyObserver};
 pub use provider::ProviderError;
 pub use region_override::RegionOverride;
 pub use report::alerts as show_alerts;
+pub use runtimes::Runtimes;
 pub use section::{EncryptionSection, Provider};
 pub use show::{sealed as show_sealed, warn_of_local};
 pub use small_file::SmallFile;
@@ -44,3 +47,4 @@ pub const KMS_PROBES: &str = "coffer_kms_probes_total";
 
 pub(crate) use access::same_provider;
 pub(crate) use provider::services;
+pub(crate) use runtimes::{confine, run_on};

@@ -2,7 +2,9 @@
 //! denial shuts the member down.
 //!
 //! Invariants:
-//! - A denial is stored on disk before it has consequences.
+//! - The monitor depends on nothing but the key service. The monitor has a runtime of its own, takes no lock that is held while a disk is
+//!   in use, and waits only briefly for its state files and its peers.
+//! - A confirmed denial cuts clients off and sets the time of the exit before anything is reported.
 //! - A decision is carried out for the key that the state machine has. Another key may already wrap the master key.
 //!
 //! With the default options, the longest time from a denial by KMS to the exit of the member is one minute (a change in
@@ -13,21 +15,22 @@
 //! 30 s  health.interval: the next probe starts, and is denied
 //! 15 s  health.confirm: two more probes start, 7.5 s apart
 //!  5 s  PROBE_LIMIT: the last of them answers
-//!  5 s  stop.drain_timeout: leadership is transferred (at most 2 s of it), running calls continue
-//!  5 s  stop.close_timeout: storage closes, the process ends
+//!  6 s  the member stops in order if it can; then its keys are wiped, and the process ends
 //! ```
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_keyring::WrapInfo;
 use coffer_keyring::health::{ProbeOutcome, probe};
 use coffer_keyring::kms::Region;
+use coffer_keyring::{WrapInfo, planted};
 use coffer_replica::Concern;
 use coffer_verdict::{AccessState, Decision, Event, Machine, Observation, Policy};
+use tokio::sync::Mutex;
 use tokio::sync::watch::Receiver;
-use tokio::time::Instant;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout};
 
 use super::inbox::Reported;
 use super::notify::Notifier;
@@ -37,6 +40,9 @@ use super::{report, show};
 use crate::Keys;
 use crate::monitor::{KeyUser, Monitor, Probe};
 
+/// How long the monitor waits for a change of its state files. On a working disk, a denial is then stored before the status shows it.
+const SAVE_LIMIT: Duration = Duration::from_millis(500);
+
 /// Where and when KMS unwrapped this member's master key.
 pub struct Unsealing {
     /// The Region that unwrapped the master key.
@@ -45,13 +51,21 @@ pub struct Unsealing {
     pub asked: Instant,
 }
 
-/// Monitors the replica set's key. Returns the reason when access to the key is revoked.
-pub async fn watch(keys: Arc<Keys>, unsealed: Unsealing, policy: Policy) -> String {
-    match SetKeyUser::new(keys, unsealed.region, policy) {
-        Some((mut user, machine)) => Monitor::new(&mut user, machine, policy, unsealed.asked).run().await,
-        // Without a key nothing can be revoked.
-        None => std::future::pending().await,
-    }
+/// Monitors the replica set's key. Returns the reason when access to the key is revoked, at most a second after the confirmation.
+///
+/// `on_revocation` is called at the moment of the confirmation, and must not block.
+pub async fn watch(
+    keys: Arc<Keys>,
+    unsealed: Unsealing,
+    policy: Policy,
+    on_revocation: impl FnOnce() + Send + 'static,
+) -> String {
+    // Without a key nothing can be revoked.
+    let Some((mut user, machine)) = SetKeyUser::new(keys, unsealed.region, policy) else {
+        return std::future::pending().await;
+    };
+    user.on_revocation = Some(Box::new(on_revocation));
+    Monitor::new(&mut user, machine, policy, unsealed.asked).run().await
 }
 
 /// What concerns the monitor of the replica set's key, besides its probes.
@@ -72,6 +86,9 @@ pub(crate) struct SetKeyUser {
     /// The wrap of the master key under the state machine's key. `None` until that key wraps the master key.
     wrap: Option<WrapInfo>,
     changes: Receiver<u64>,
+    /// Held while a stale wrap under the standby key is being replaced.
+    standby_rewrap: Arc<Mutex<()>>,
+    on_revocation: Option<Box<dyn FnOnce() + Send>>,
 }
 
 impl SetKeyUser {
@@ -85,7 +102,11 @@ impl SetKeyUser {
         let machine = Machine::new(policy, key, unsealed_in, Duration::ZERO, chosen_region.clone())
             .with_home_silent(keys.access.stored_home_outage());
         let notifier = Notifier::new(keys.clone(), policy.interval);
-        Some((Self { keys, policy, notifier, chosen_region, wrap, changes }, machine))
+        let (standby_rewrap, on_revocation) = Default::default();
+        Some((
+            Self { keys, policy, notifier, chosen_region, wrap, changes, standby_rewrap, on_revocation },
+            machine,
+        ))
     }
 
     /// Reads the settings and the override after a change. The settings come first, because new settings can end an
@@ -120,16 +141,16 @@ impl SetKeyUser {
         self.keys.set_kms_status(|status| status.birth.note(&status.cmk_arn, born));
     }
 
-    /// Stores how long the home Region has been unreachable, so that a restart doesn't reset `health.max_unreachable`.
-    fn store_home_outage(&self, machine: &Machine, origin: Instant) {
+    /// Records how long the home Region has been unreachable, so that a restart doesn't reset `health.max_unreachable`.
+    fn remember_home_outage(&self, machine: &Machine, origin: Instant) {
         let access = &self.keys.access;
         match (self.policy.max_unreachable, machine.home_is_cut()) {
-            (None, _) | (_, Some(false)) => access.store_home_outage(machine.key(), None),
+            (None, _) | (_, Some(false)) => access.remember_home_outage(machine.key(), None),
             (Some(limit), Some(true)) => {
                 // There is no time to stop at while the home Region only throttles. The stored time then stays.
                 if let Some(stops_at) = machine.silent_stop() {
                     let left = stops_at.saturating_sub(origin.elapsed());
-                    access.store_home_outage(machine.key(), Some(limit.saturating_sub(left)));
+                    access.remember_home_outage(machine.key(), Some(limit.saturating_sub(left)));
                 }
             }
             (Some(_), None) => {}
@@ -148,9 +169,10 @@ impl KeyUser for SetKeyUser {
         let wrap = self.wrap.clone()?;
         let keys = self.keys.clone();
         let region = region.clone();
+        let standby_rewrap = self.standby_rewrap.clone();
         Some(Box::pin(async move {
             let outcome = match region.is_standby() {
-                true => probe_standby(keys, wrap).await,
+                true => probe_standby(keys, wrap, standby_rewrap).await,
                 false => probe(keys.access.kms().as_ref(), &wrap, &region).await,
             };
             (outcome, None)
@@ -187,16 +209,32 @@ impl KeyUser for SetKeyUser {
         decision: &Decision,
         origin: Instant,
     ) -> ControlFlow<String> {
+        let revocation = match &decision.access_state {
+            AccessState::ShutDown(stop) => Some(stop.to_string()),
+            _ => None,
+        };
+        if let Some(reason) = &revocation {
+            self.keys.member.note_revocation(reason.clone());
+            self.on_revocation.take().into_iter().for_each(|act| act());
+        }
         let access = &self.keys.access;
         access.remember_denials(&machine.key().cmk, &decision.denied);
-        self.store_home_outage(machine, origin);
+        self.remember_home_outage(machine, origin);
+        // Planted: the monitor writes its files itself.
+        if planted!(MonitorWaitsForDisk) {
+            access.save_state_files();
+        }
+        if access.has_unsaved_state() {
+            let access = access.clone();
+            // A save that takes longer goes on by itself, and includes the later changes.
+            drop(timeout(SAVE_LIMIT, spawn_blocking(move || access.save_state_files())).await);
+        }
         access.use_region(&decision.active);
         report::alerts(&self.keys, &decision.alerts);
         self.keys.member.concern(Concern::Key, report::concern(decision));
         show::running(&self.keys, machine, origin);
         self.notifier.notify(machine.key(), &decision.notify);
-        let AccessState::ShutDown(stop) = &decision.access_state else { return ControlFlow::Continue(()) };
-        let reason = stop.to_string();
+        let Some(reason) = revocation else { return ControlFlow::Continue(()) };
         access.event(&KeyEvent::Revoked { reason: reason.clone() });
         self.notifier.finish().await;
         ControlFlow::Break(reason)

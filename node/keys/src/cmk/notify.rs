@@ -6,6 +6,7 @@ use std::time::Duration;
 use coffer_proto::internal::v1 as pb;
 use coffer_replica::PeerCall;
 use coffer_verdict::{DeniedFact, WatchedKey};
+use futures::future::join_all;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -55,9 +56,9 @@ impl Notifier {
                 key_state: fact.key_state.as_ref().map(|state| format!("{state:?}")).unwrap_or_default(),
                 confirmed: fact.confirmed,
             };
-            for peer in self.keys.member.peers().into_keys() {
-                self.in_flight.spawn(notify_one_peer(self.keys.clone(), peer, message.clone()));
-            }
+            // The connections to peers belong to the member's runtime.
+            self.in_flight
+                .spawn_on(notify_peers(self.keys.clone(), message), &self.keys.access.member_runtime());
         }
     }
 
@@ -70,7 +71,11 @@ impl Notifier {
     }
 }
 
-async fn notify_one_peer(keys: Arc<Keys>, peer: u64, message: pb::DeniedFact) {
+async fn notify_peers(keys: Arc<Keys>, message: pb::DeniedFact) {
+    join_all(keys.member.peers().into_keys().map(|peer| notify_one_peer(&keys, peer, message.clone()))).await;
+}
+
+async fn notify_one_peer(keys: &Keys, peer: u64, message: pb::DeniedFact) {
     let result = match PeerCall::new(&keys.member, peer, LIMIT) {
         Ok(mut call) => call.tell_denied(message).await,
         Err(error) => Err(error),

@@ -188,11 +188,13 @@ impl<'a> TenantKeyUser<'a> {
         let serving = serving.clone();
         let record = self.record.clone();
         let revision = self.revision;
-        self.rewrapping.spawn(async move {
+        let runtime = keys.access.member_runtime();
+        let rewrap = async move {
             if let Err(error) = rewrap(&keys, &serving, &record, revision).await {
                 tracing::warn!(tenant = record.name, error, "can't rewrap a tenant's key; retrying");
             }
-        });
+        };
+        self.rewrapping.spawn_on(rewrap, &runtime);
     }
 }
 
@@ -296,7 +298,7 @@ impl KeyUser for TenantKeyUser<'_> {
         }
         if let Some(lock) = lock {
             self.rewrapping.abort_all();
-            self.holder.lock(&self.record.name, lock, &self.last_result).await;
+            self.holder.lock(&self.record.name, lock, &self.last_result);
         } else if let Some(probe) = new_probe {
             self.use_key(probe);
         }

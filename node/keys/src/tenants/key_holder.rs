@@ -13,7 +13,8 @@ use coffer_keyring::kms::KmsError;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::Serving;
 use coffer_verdict::{Lock, Policy};
-use tokio::task::spawn_blocking;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::registry::{AwakeTenant, OwnDenial};
 use super::store;
@@ -25,6 +26,9 @@ const MAX_PROBLEM_BYTES: usize = 600;
 
 /// How many failed probes in a row raise an alert. Among thousands of tenants, one always has a single bad moment.
 const FAILURES_FOR_ALERT: u32 = 2;
+
+/// How long a monitor waits for the eviction of its key, which waits for apply and so for the disk.
+const EVICTION_LIMIT: Duration = Duration::from_secs(1);
 
 /// What the last attempt to get a tenant's key has found.
 pub(super) struct ProbeResult {
@@ -68,6 +72,8 @@ pub(super) struct KeyHolder {
     access: Option<Access>,
     /// The customer key and the version of the tenant key that the engine got last.
     taken: Option<(String, u32)>,
+    /// The last eviction for which the monitor has stopped waiting.
+    slow_eviction: Option<JoinHandle<bool>>,
 }
 
 impl KeyHolder {
@@ -77,7 +83,7 @@ impl KeyHolder {
         tenant: Arc<AwakeTenant>,
         policy: Policy,
     ) -> Self {
-        Self { keys, serving, tenant, policy, access: None, taken: None }
+        Self { keys, serving, tenant, policy, access: None, taken: None, slow_eviction: None }
     }
 
     pub(super) fn is_granted(&self) -> bool {
@@ -97,9 +103,6 @@ impl KeyHolder {
             _ => newest,
         };
         let is_taken = self.serving.engine.tenants().take_key(key, encrypting);
-        if is_taken {
-            self.tenant.status.lock().lingered = None;
-        }
         self.tenant.unlock.notify_one();
         match is_taken {
             true => (encrypting < newest).then_some(self.policy.interval),
@@ -110,7 +113,7 @@ impl KeyHolder {
 
     /// Takes the key away from the engine. The error that applications then get has the service's code, but not the
     /// service's text, which can name accounts and hosts.
-    pub(super) async fn lock(&self, tenant: &str, lock: Lock, result: &ProbeResult) {
+    pub(super) fn lock(&self, tenant: &str, lock: Lock, result: &ProbeResult) {
         let (code, what, until) = match lock {
             Lock::Revoked => {
                 (ErrorCode::TenantKeyRevoked, "is revoked", "the key's owner allows its use again")
@@ -124,26 +127,44 @@ impl KeyHolder {
             "the key of the tenant {tenant} {what} ({service_code}): its databases are locked until {until}. If this repeats a \
              write, the first try may have taken effect"
         );
-        self.refuse_requests(DocumentError::new(code, message)).await;
+        self.refuse_requests(DocumentError::new(code, message));
     }
 
-    /// Takes the key away from the engine, which then answers the tenant's requests with `refusal`.
-    pub(super) async fn refuse_requests(&self, refusal: DocumentError) {
-        self.tenant.status.lock().lingered.get_or_insert(0);
-        // The review is requested before the lock, because a disk that hangs would keep the engine from announcing anything.
-        self.request_review();
+    /// Has the engine answer the tenant's requests with `refusal` from now on, and starts to take the key away from the engine. The
+    /// monitor doesn't wait for the databases to close, because it must report the denial even while the disk hangs.
+    pub(super) fn refuse_requests(&self, refusal: DocumentError) {
         let engine = self.serving.engine.clone();
         let id = self.tenant.id;
-        drop(spawn_blocking(move || engine.tenants().lock(id, refusal)).await);
+        if engine.tenants().begin_lock(id, refusal.clone()) {
+            self.keys.access.member_runtime().spawn_blocking(move || engine.tenants().lock(id, refusal));
+        }
+        self.tenant.is_locking.notify_one();
     }
 
-    /// Evicts the key from memory, and breaks. Continues if the key is in use, or was wanted within the last interval.
-    pub(super) async fn evict(&self) -> ControlFlow<()> {
+    /// Evicts the key from memory, and breaks. Continues if the key is in use, or was wanted within the last interval, or if the
+    /// eviction takes long.
+    pub(super) async fn evict(&mut self) -> ControlFlow<()> {
+        // On a hung disk, every further attempt would occupy another thread.
+        if self.slow_eviction.as_ref().is_some_and(|eviction| !eviction.is_finished()) {
+            return ControlFlow::Continue(());
+        }
         let engine = self.serving.engine.clone();
-        let id = self.tenant.id;
+        let tenant = self.tenant.clone();
         let since = std::time::Instant::now().checked_sub(self.policy.interval);
-        let evicted = spawn_blocking(move || since.is_some_and(|since| engine.tenants().evict(id, since)));
-        if evicted.await.unwrap_or(false) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        let mut eviction = self.keys.access.member_runtime().spawn_blocking(move || {
+            let is_evicted = since.is_some_and(|since| engine.tenants().evict(tenant.id, since));
+            // A monitor that has stopped waiting goes on, and must then fetch the key again.
+            if is_evicted {
+                tenant.probe.notify_one();
+            }
+            is_evicted
+        });
+        match timeout(EVICTION_LIMIT, &mut eviction).await {
+            Ok(Ok(true)) => return ControlFlow::Break(()),
+            Ok(_) => {}
+            Err(_) => self.slow_eviction = Some(eviction),
+        }
+        ControlFlow::Continue(())
     }
 
     /// Updates the audit log, the alerts and the status. `lock` is `None` if the member may have the key, and `denial` is

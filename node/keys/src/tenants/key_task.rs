@@ -13,19 +13,19 @@ use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::Serving;
 use coffer_replica::system_records::Expect;
 use coffer_verdict::{Lock, Machine, Policy};
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::customer_key::{End, TenantKeyUser};
 use super::external_id::{self, NamedBy};
 use super::key_holder::{KeyHolder, ProbeResult};
+use super::lingering_key::watch_locks;
 use super::login::TenantService;
 use super::registry::AwakeTenant;
 use super::store;
 use super::unlock_queue::UnlockQueue;
-use super::wake_queue::PERMIT_TIMEOUT;
+use super::wake_queue::{PERMIT_TIMEOUT, WakePermit};
 use crate::Keys;
+use crate::cmk::run_on;
 use crate::monitor::Monitor;
 
 /// Keeps a tenant's key until the key is evicted. `permit` limits how many tenants wake at once, and is released after the
@@ -35,7 +35,7 @@ pub(super) async fn run(
     serving: Arc<Serving>,
     tenant: Arc<AwakeTenant>,
     policy: Policy,
-    permit: OwnedSemaphorePermit,
+    permit: WakePermit,
     unlocks: Arc<UnlockQueue>,
 ) {
     let release_permit = async {
@@ -44,14 +44,15 @@ pub(super) async fn run(
         std::future::pending().await
     };
     tokio::select! {
-        () = follow_record(KeyHolder::new(keys, serving.clone(), tenant.clone(), policy)) => {}
-        () = unlock_on_request(&serving, &tenant, &unlocks) => {}
+        () = follow_record(KeyHolder::new(keys.clone(), serving.clone(), tenant.clone(), policy)) => {}
+        () = watch_locks(&keys, &serving, &tenant) => {}
+        () = unlock_on_request(&keys, &serving, &tenant, &unlocks) => {}
         () = release_permit => {}
     }
 }
 
 /// Unlocks the tenant's databases whenever [`AwakeTenant::unlock`] asks for that. Never returns.
-async fn unlock_on_request(serving: &Serving, tenant: &AwakeTenant, unlocks: &UnlockQueue) {
+async fn unlock_on_request(keys: &Keys, serving: &Serving, tenant: &AwakeTenant, unlocks: &UnlockQueue) {
     let engine = &serving.engine;
     loop {
         tenant.unlock.notified().await;
@@ -65,7 +66,7 @@ async fn unlock_on_request(serving: &Serving, tenant: &AwakeTenant, unlocks: &Un
         let _turn = unlocks.turn(needed).await;
         let engine = engine.clone();
         let id = tenant.id;
-        drop(spawn_blocking(move || engine.tenants().unlock(id)).await);
+        drop(keys.access.member_runtime().spawn_blocking(move || engine.tenants().unlock(id)).await);
     }
 }
 
@@ -78,7 +79,7 @@ async fn follow_record(mut holder: KeyHolder) {
             Some(cmk) => monitor_customer_key(&mut holder, cmk, record, revision).await,
             None => {
                 let pause = use_key_in_record(&mut holder, record, revision).await;
-                wait(&holder, pause).await
+                wait(&mut holder, pause).await
             }
         };
         if flow.is_break() {
@@ -115,7 +116,11 @@ async fn use_key_in_record(holder: &mut KeyHolder, record: TenantRecord, revisio
     let obstacle = match record.key_version {
         _ if !holder.serving.keyring.encryption_enabled() => "encryption is off on this member".to_owned(),
         0 if record.key.is_empty() => "no customer key was named for it yet".to_owned(),
-        0 => make_first_key(&holder.keys, &holder.serving, record.clone(), revision).await,
+        0 => {
+            let (keys, serving, record) = (holder.keys.clone(), holder.serving.clone(), record.clone());
+            let made = async move { make_first_key(&keys, &serving, record, revision).await };
+            run_on(&holder.keys.access.member_runtime(), made).await.unwrap_or_default()
+        }
         _ => match async { TenantService::new(&holder.keys, &record)?.unwrap(&record).await }.await {
             Ok(key) => {
                 let retake_after = holder.take_key(&record, key);
@@ -124,7 +129,7 @@ async fn use_key_in_record(holder: &mut KeyHolder, record: TenantRecord, revisio
             }
             Err(error) => {
                 let result = ProbeResult::of_unusable_record(error);
-                holder.lock(&record.name, Lock::Unavailable, &result).await;
+                holder.lock(&record.name, Lock::Unavailable, &result);
                 holder.publish(&record, Some(Lock::Unavailable), &result, None);
                 return holder.policy.interval / 2;
             }
@@ -134,7 +139,7 @@ async fn use_key_in_record(holder: &mut KeyHolder, record: TenantRecord, revisio
         "the tenant {} has no usable key yet: `coffer tenant show` tells its operator why",
         record.name
     );
-    holder.refuse_requests(DocumentError::new(ErrorCode::TenantKeyUnavailable, why)).await;
+    holder.refuse_requests(DocumentError::new(ErrorCode::TenantKeyUnavailable, why));
     holder.set_status(Some(Lock::Unavailable), obstacle, None);
     holder.policy.interval / 2
 }
@@ -158,14 +163,15 @@ async fn make_first_key(keys: &Keys, serving: &Serving, mut record: TenantRecord
 }
 
 /// Waits for `pause`, or until the tenant's record changes. Breaks if the tenant's key was evicted meanwhile.
-async fn wait(holder: &KeyHolder, pause: Duration) -> ControlFlow<()> {
+async fn wait(holder: &mut KeyHolder, pause: Duration) -> ControlFlow<()> {
     let mut pause = std::pin::pin!(sleep(pause));
+    let tenant = holder.tenant.clone();
     loop {
         tokio::select! {
             biased;
-            () = holder.tenant.probe.notified() => return ControlFlow::Continue(()),
+            () = tenant.probe.notified() => return ControlFlow::Continue(()),
             () = &mut pause => return ControlFlow::Continue(()),
-            () = holder.tenant.evict.notified() => holder.evict().await?,
+            () = tenant.evict.notified() => holder.evict().await?,
         }
     }
 }

@@ -1,23 +1,26 @@
 //! A tenant's key service, as this member logs in to it.
 
+use std::sync::Arc;
+
 use coffer_aws::SharedAws;
-use coffer_key_services::{Services, TenantSigner};
+use coffer_key_services::TenantSigner;
 use coffer_keyring::health::{Describe, ProbeOutcome};
 use coffer_keyring::kms::{KeyName, Kms, KmsError, KmsErrorClass};
 use coffer_keyring::{MemberId, TenantId, TenantKey, WrappedTenantKey};
 use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::{SettingsRecord, TenantRecord};
 use coffer_verdict::KeyStoreRule;
+use tokio::runtime::Handle;
 
 use crate::Keys;
-use crate::cmk::{EncryptionSection, services};
+use crate::cmk::{EncryptionSection, confine, services};
 
 /// What wraps and unwraps one tenant's key.
 pub(super) enum TenantService {
     /// The key is in the tenant's record, so nobody has to be asked.
     Managed,
     /// The client for the tenant's customer key.
-    Customer { services: Box<Services>, key: KeyName, key_store: KeyStoreRule },
+    Customer { services: Arc<dyn Kms>, key: KeyName, key_store: KeyStoreRule },
 }
 
 impl TenantService {
@@ -28,6 +31,7 @@ impl TenantService {
             keys.access.config(),
             keys.member.identity().member_id,
             Some(&keys.tenants.aws),
+            keys.access.tenant_runtime(),
             keys.access.key_store(),
             tenant,
         )
@@ -37,6 +41,7 @@ impl TenantService {
         config: &EncryptionSection,
         member: MemberId,
         aws: Option<&SharedAws>,
+        runtime: Option<&Handle>,
         key_store: KeyStoreRule,
         tenant: &TenantRecord,
     ) -> Result<Self, KmsError> {
@@ -65,7 +70,11 @@ impl TenantService {
             services(&config, member, &identity, aws).map_err(|error| unusable(error.to_string()))?;
         let signer =
             signer(tenant).ok_or_else(|| unusable("its record has no key to log in with".to_owned()))?;
-        Ok(Self::Customer { services: Box::new(services.of_tenant(signer)), key, key_store })
+        Ok(Self::Customer {
+            services: confine(Arc::new(services.of_tenant(signer)), runtime),
+            key,
+            key_store,
+        })
     }
 
     /// Whether the client for the record `before` also serves the record `after`.
@@ -161,7 +170,9 @@ pub async fn unwrap_key(
     member: MemberId,
     tenant: &TenantRecord,
 ) -> Result<TenantKey, KmsError> {
-    TenantService::configured(config, member, None, KeyStoreRule::default(), tenant)?.unwrap(tenant).await
+    TenantService::configured(config, member, None, None, KeyStoreRule::default(), tenant)?
+        .unwrap(tenant)
+        .await
 }
 
 fn wrapped_key(tenant: &TenantRecord) -> WrappedTenantKey {

@@ -6,6 +6,7 @@
 //! member is back on its own schedule.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -13,10 +14,11 @@ use coffer_document::{DocumentError, ErrorCode};
 use coffer_keyring::TenantId;
 use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, SharedProbe};
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Next, Step};
 use coffer_verdict::Policy;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 use super::report::of_peer;
 use crate::Keys;
@@ -94,27 +96,40 @@ fn probe_rank(tenant: TenantId, member_id: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Asks the peers about their tenants again and again, and acts on the answers.
-pub(super) async fn listen(keys: &Keys, serving: &Serving, policy: Policy) -> ! {
-    // Half of the grace is for a peer's probe to end, and half for this member to hear of that probe.
-    let mut ticks = interval((policy.peer_grace() / 2).clamp(MIN_PEER_INTERVAL, PEER_INTERVAL));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let request = ReportTenantsRequest { with_probes: true, ..ReportTenantsRequest::default() };
-    // Each answer is passed on as it arrives, so that a peer that hangs doesn't delay the news of the others.
-    let ask = async |peer: u64| {
+/// The state of the job that asks the peers about their tenants.
+pub(super) struct PeerListener {
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
+    /// The time from one round of requests to the next.
+    interval: Duration,
+    /// The tenants whose writes are refused, because their backlog on some peer is full.
+    refused: BTreeSet<TenantId>,
+}
+
+impl PeerListener {
+    pub(super) fn new(keys: Arc<Keys>, serving: Arc<Serving>, policy: Policy) -> Self {
+        // Half of the grace is for a peer's probe to end, and half for this member to hear of that probe.
+        let interval = (policy.peer_grace() / 2).clamp(MIN_PEER_INTERVAL, PEER_INTERVAL);
+        Self { keys, serving, interval, refused: BTreeSet::new() }
+    }
+
+    /// Asks each peer once, and acts on the answers. A silent peer is no failure of this job, and has its own alert.
+    pub(super) async fn step(&mut self) -> Step {
+        let (keys, serving) = (&*self.keys, &*self.serving);
         let asked = Instant::now();
-        let reports = of_peer(keys, peer, request).await?;
-        pass_on_denials(keys, serving, peer, &reports);
-        pass_on_probes(keys, serving, peer, &reports.probes, asked);
-        Some((peer, reports))
-    };
-    let mut refused = BTreeSet::new();
-    loop {
-        ticks.tick().await;
         if keys.tenants.known_revision.load(Ordering::Acquire) > 0 {
-            let answers = join_all(keys.member.peers().into_keys().map(&ask)).await;
-            refused = refuse_writes_for_full_backlogs(keys, serving, answers.into_iter().flatten(), &refused);
+            let request = ReportTenantsRequest { with_probes: true, ..ReportTenantsRequest::default() };
+            // Each answer is passed on as it arrives, so that a peer that hangs doesn't delay the news of the others.
+            let ask = |peer: u64| async move {
+                let reports = of_peer(keys, peer, request).await?;
+                pass_on_denials(keys, serving, peer, &reports);
+                pass_on_probes(keys, serving, peer, &reports.probes, asked);
+                Some((peer, reports))
+            };
+            let answers = join_all(keys.member.peers().into_keys().map(ask)).await.into_iter().flatten();
+            self.refused = refuse_writes_for_full_backlogs(keys, serving, answers, &self.refused);
         }
+        Ok(Next::After(self.interval.saturating_sub(asked.elapsed())))
     }
 }
 

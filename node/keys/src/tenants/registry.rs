@@ -9,7 +9,7 @@ use coffer_keyring::TenantId;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::TenantState;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::alerts::TenantAlerts;
@@ -35,6 +35,8 @@ pub(crate) struct Registry {
     pub(super) claim_turn: tokio::sync::Mutex<()>,
     /// When this member started, which is also when the member began to count what tenants use.
     pub(super) started_ms: OnceLock<i64>,
+    /// Set when a lock has failed to remove a tenant's key from memory, so that the member must restart. The text names the tenant.
+    pub(super) lingering_key: watch::Sender<Option<String>>,
     /// What the tenants' clients of AWS have in common.
     pub(super) aws: SharedAws,
 }
@@ -65,6 +67,8 @@ pub(crate) struct AwakeTenant {
     pub(super) probe: Notify,
     /// Asks the monitor to unlock the tenant's databases.
     pub(super) unlock: Notify,
+    /// Signals that a lock has begun, which must remove the key from memory in time.
+    pub(super) is_locking: Notify,
     /// Asks the monitor to evict the key from memory, and to end.
     pub(super) evict: Notify,
 }
@@ -78,8 +82,8 @@ pub(super) struct KeyStatus {
     pub(super) problem: String,
     /// The denial that this member reports to its peers.
     pub(super) denial: Option<OwnDenial>,
-    /// Set from the decision to lock until the key is taken again: how many reviews have still found the key in memory.
-    pub(super) lingered: Option<u32>,
+    /// Whether the key is still in memory although a lock should have removed it by now.
+    pub(super) is_key_lingering: bool,
     /// The state that was last shown, and since when.
     pub(super) shown: Option<(TenantState, i64)>,
 }
@@ -106,6 +110,7 @@ impl AwakeTenant {
             has_peer_news: Notify::new(),
             probe: Notify::new(),
             unlock: Notify::new(),
+            is_locking: Notify::new(),
             evict: Notify::new(),
         })
     }

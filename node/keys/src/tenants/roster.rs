@@ -7,74 +7,42 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use coffer_keyring::TenantId;
-use coffer_proto::internal::v1::TenantRecord;
-use coffer_proto::v1::TenantState;
 use coffer_replica::Serving;
-use coffer_replica::scheduler::{Rounds, Turn, WorkKind};
 use coffer_storage::TenantRecords;
 use coffer_verdict::Policy;
-use tokio::sync::OwnedSemaphorePermit;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 use super::key_task;
 use super::registry::AwakeTenant;
 use super::store;
 use super::unlock_queue::UnlockQueue;
-use super::wake_queue::WakeQueue;
+use super::wake_queue::{WakePermit, WakeQueue};
 use crate::Keys;
 
 /// The most changed records that wake their tenants on a crowded member. More changes at once come from a start or a
 /// snapshot, and nobody waits for their probes.
 const FEW_CHANGES: usize = 64;
 
-/// Probe intervals between two probes of an idle tenant: an hour by default.
-const IDLE_INTERVALS: u32 = 120;
-
 /// The pause between two looks for tenants to evict, for each awake tenant. Thousands can be awake for good, because they are in use.
 const EVICTION_PAUSE_PER_TENANT: Duration = Duration::from_millis(1);
 
-/// How long the first probe of a woken tenant may take, with its login.
-const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Wakes each idle tenant that `is_due` selects once in a round. The tenant's monitor then notices a rotation of the
-/// customer key, a revocation, or the end of a revocation.
-pub(super) async fn wake_idle_in_turn(
-    keys: &Keys,
-    serving: &Serving,
-    policy: Policy,
-    kind: WorkKind,
-    is_due: impl Fn(&TenantRecord) -> bool,
-) -> ! {
-    let rounds = Rounds::begin();
-    let list = || async {
-        sleep(policy.interval).await;
-        let records = store::read(serving).unwrap_or_default();
-        let due = records.all().filter(|(tenant, _)| !store::is_gone(tenant) && is_due(tenant));
-        let idle = due.map(|(tenant, _)| TenantId(tenant.id)).filter(|id| keys.tenants.get(*id).is_none());
-        rounds.due(policy.interval * IDLE_INTERVALS, idle.collect())
-    };
-    let wake = |id: TenantId, ()| async move {
-        let tenants = serving.engine.tenants();
-        let mut changes = tenants.changes();
-        tenants.want(id);
-        let has_verdict = changes.wait_for(|()| tenants.status(id).key_state != TenantState::Opening);
-        // The monitor goes on trying, and raises its own alerts.
-        drop(timeout(WAKE_TIMEOUT, has_verdict).await);
-        Turn::Done
-    };
-    serving.scheduler.run(kind, list, wake).await
-}
-
 /// The tasks of the awake tenants.
-pub(super) struct Roster<'a> {
-    keys: &'a Arc<Keys>,
-    serving: &'a Arc<Serving>,
+pub(super) struct Roster {
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
     policy: Policy,
     records: Arc<TenantRecords>,
     /// The names of all tenants, including the idle ones.
     known: HashMap<TenantId, String>,
-    tasks: JoinSet<TenantId>,
+    tasks: JoinSet<()>,
+    /// The tenants whose monitors have ended by an eviction since the last update.
+    ended: Arc<Mutex<Vec<TenantId>>>,
+    /// Notified when a monitor has ended, and when another monitor can start.
+    needs_update: Arc<Notify>,
     handles: BTreeMap<TenantId, AbortHandle>,
     wakes: WakeQueue,
     unlocks: Arc<UnlockQueue>,
@@ -82,9 +50,15 @@ pub(super) struct Roster<'a> {
     evicted: Instant,
 }
 
-impl<'a> Roster<'a> {
-    pub(super) fn new(keys: &'a Arc<Keys>, serving: &'a Arc<Serving>, policy: Policy) -> Self {
-        let (records, known, tasks, handles) = Default::default();
+impl Roster {
+    /// Creates a roster without awake tenants. The owner must call [`Self::update`] whenever `needs_update` is notified.
+    pub(super) fn new(
+        keys: Arc<Keys>,
+        serving: Arc<Serving>,
+        policy: Policy,
+        needs_update: Arc<Notify>,
+    ) -> Self {
+        let (records, known, tasks, ended, handles) = Default::default();
         Self {
             keys,
             serving,
@@ -93,7 +67,9 @@ impl<'a> Roster<'a> {
             known,
             tasks,
             handles,
-            wakes: WakeQueue::new(),
+            ended,
+            wakes: WakeQueue::new(needs_update.clone()),
+            needs_update,
             unlocks: Arc::new(UnlockQueue::new()),
             evicted: Instant::now(),
         }
@@ -102,14 +78,6 @@ impl<'a> Roster<'a> {
     /// Whether more tenants are awake than this member should keep keys for.
     pub(super) fn is_crowded(&self) -> bool {
         self.handles.len() > self.limit()
-    }
-
-    /// Waits until a monitor has ended because its tenant was evicted, or until another monitor can start.
-    pub(super) async fn changed(&mut self) {
-        tokio::select! {
-            Some(ended) = self.tasks.join_next() => ended.into_iter().for_each(|id| self.note_eviction(id)),
-            () = self.wakes.ready() => {}
-        }
     }
 
     fn note_eviction(&mut self, id: TenantId) {
@@ -126,6 +94,9 @@ impl<'a> Roster<'a> {
 
     /// Follows the records, and wakes the tenants that are wanted.
     pub(super) fn update(&mut self) {
+        while self.tasks.try_join_next().is_some() {}
+        let ended = std::mem::take(&mut *self.ended.lock());
+        ended.into_iter().for_each(|id| self.note_eviction(id));
         let engine = &self.serving.engine;
         // The wanted tenants are read before the records, so that the records include all of them.
         let wanted = engine.tenants().wanted().take();
@@ -204,7 +175,7 @@ impl<'a> Roster<'a> {
         if records.all().len() == 0 { 0 } else { newest }
     }
 
-    fn wake(&mut self, id: TenantId, permit: OwnedSemaphorePermit) {
+    fn wake(&mut self, id: TenantId, permit: WakePermit) {
         let found = self.known.get(&id).and_then(|name| self.records.named(name));
         let Some((record, revision)) = found.filter(|_| !self.handles.contains_key(&id)) else { return };
         self.serving.engine.tenants().want(id);
@@ -218,13 +189,14 @@ impl<'a> Roster<'a> {
             permit,
             self.unlocks.clone(),
         );
-        self.handles.insert(
-            id,
-            self.tasks.spawn(async move {
-                task.await;
-                id
-            }),
-        );
+        let (ended, needs_update) = (self.ended.clone(), self.needs_update.clone());
+        let task = async move {
+            task.await;
+            ended.lock().push(id);
+            needs_update.notify_one();
+        };
+        let runtime = self.keys.access.tenant_runtime().cloned().unwrap_or_else(Handle::current);
+        self.handles.insert(id, self.tasks.spawn_on(task, &runtime));
     }
 
     fn end(&mut self, id: TenantId) {

@@ -7,68 +7,74 @@ use std::time::Duration;
 use coffer_keyring::TenantId;
 use coffer_proto::v1::TenantState;
 use coffer_replica::Serving;
-use coffer_replica::scheduler::WorkKind;
+use coffer_replica::jobs::{Job, Next};
 use coffer_verdict::Policy;
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::alerts::listed;
+use super::lingering_key;
 use super::opening::OpeningTenants;
-use super::peer_news::listen;
+use super::peer_news::PeerListener;
 use super::registry::AwakeTenant;
 use super::report::{concerns_peers, of_member, status};
-use super::roster::{Roster, wake_idle_in_turn};
+use super::roster::Roster;
 use crate::Keys;
 use crate::alerts::AlertKind;
 
 /// The shortest time between two reviews. Only tenants that have changed, or are not settled, are reviewed.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How many reviews may find a key in memory after a lock: ten seconds, of which a paused process loses none.
-const LOCKING_REVIEWS: u32 = 40;
-
-/// Watches the keys of all tenants while the member serves. Returns only if the process must restart, with the reason.
-pub async fn supervise(keys: &Arc<Keys>, policy: Policy) -> String {
-    let Ok(serving) = &keys.member.serving() else { std::future::pending().await };
-    // Only a probe ends an idle tenant's alert.
-    let recheck = wake_idle_in_turn(keys, serving, policy, WorkKind::Recheck, |tenant| {
-        keys.tenants.alerts.lock().has_any(TenantId(tenant.id))
-    });
-    tokio::select! {
-        reason = follow(keys, serving, policy) => reason,
-        never = listen(keys, serving, policy) => match never {},
-        never = recheck => match never {},
-    }
+/// Starts the jobs that keep a monitor for each awake tenant, and that exchange news of tenants' keys with the peers. The monitors end
+/// with these jobs.
+pub fn start_supervision(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) {
+    let jobs = keys.member.runner().serving();
+    let needs_update = Arc::new(Notify::new());
+    let job = Job::new("tenant_monitors")
+        .wake_on(serving.engine.system().changes())
+        .wake_when(needs_update.clone(), |notify| Box::pin(notify.notified()))
+        .wake_when(serving.clone(), |serving| Box::pin(serving.engine.tenants().wanted().added()))
+        .wake_when(serving.clone(), |serving| Box::pin(serving.engine.tenants().changed().added()));
+    let supervisor = Supervisor {
+        keys: keys.clone(),
+        serving: serving.clone(),
+        roster: Roster::new(keys.clone(), serving.clone(), policy, needs_update),
+        reviews: Reviews::default(),
+        next_review: Instant::now(),
+    };
+    jobs.start(job, supervisor, |supervisor| Box::pin(async { Ok(supervisor.step()) }));
+    let listener = PeerListener::new(keys.clone(), serving.clone(), policy);
+    jobs.start(Job::new("tenant_peer_news"), listener, |listener| Box::pin(listener.step()));
 }
 
-/// Starts and ends the monitors as the records change and as tenants are needed, and reviews the tenants that the engine
-/// announces.
-async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> String {
-    let tenants = serving.engine.tenants();
-    let mut roster = Roster::new(keys, serving, policy);
-    let mut changes = serving.engine.system().changes();
-    let mut reviews = Reviews::default();
-    let mut next_review = Instant::now();
-    loop {
-        changes.mark_unchanged();
-        roster.update();
-        let is_due = !tenants.changed().is_empty() || reviews.have_work() || roster.is_crowded();
-        if is_due && Instant::now() >= next_review {
-            keys.tenants.alerts.lock().retain(|id| roster.knows(id));
-            // Without the replica set's key a restarted member would stay sealed, and an outage must stop no member.
-            let can_start = || !keys.access.alerts().iter().any(|alert| alert.kind.is_critical());
-            if let Some(reason) = reviews.run(keys, serving).filter(|_| can_start()) {
-                return reason;
-            }
-            roster.evict_idle();
-            next_review = Instant::now() + REVIEW_INTERVAL;
+struct Supervisor {
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
+    roster: Roster,
+    reviews: Reviews,
+    next_review: Instant,
+}
+
+impl Supervisor {
+    /// Starts and ends the monitors as the records change and as tenants are needed, and reviews the tenants that the engine announces.
+    fn step(&mut self) -> Next {
+        self.roster.update();
+        if self.has_review_work() && Instant::now() >= self.next_review {
+            self.keys.tenants.alerts.lock().retain(|id| self.roster.knows(id));
+            self.reviews.run(&self.keys, &self.serving);
+            self.roster.evict_idle();
+            self.next_review = Instant::now() + REVIEW_INTERVAL;
         }
-        tokio::select! {
-            _ = changes.changed() => {}
-            () = roster.changed() => {}
-            () = tenants.wanted().added() => {}
-            () = tenants.changed().added(), if !is_due => {}
-            () = sleep_until(next_review), if is_due => {}
+        match self.has_review_work() {
+            true => Next::After(self.next_review.saturating_duration_since(Instant::now())),
+            false => Next::OnWake,
         }
+    }
+
+    fn has_review_work(&self) -> bool {
+        !self.serving.engine.tenants().changed().is_empty()
+            || self.reviews.have_work()
+            || self.roster.is_crowded()
     }
 }
 
@@ -89,17 +95,16 @@ impl Reviews {
         !self.unsettled.is_empty() || !self.opening.is_empty()
     }
 
-    /// Unlocks what can be unlocked, and sets the alerts. Returns which keys a lock has failed to remove.
-    fn run(&mut self, keys: &Keys, serving: &Serving) -> Option<String> {
+    /// Unlocks what can be unlocked, and sets the alerts.
+    fn run(&mut self, keys: &Keys, serving: &Serving) {
         let mut due = serving.engine.tenants().changed().take();
         due.append(&mut self.unsettled);
         due.extend(self.opening.due(|id| serving.engine.tenants().last_wanted(id)));
-        let mut lingering = Vec::new();
         for id in due {
             self.opening.remove(id);
             self.locked.remove(&id);
             if let Some(tenant) = keys.tenants.get(id) {
-                lingering.extend(self.review(keys, serving, &tenant));
+                self.review(keys, serving, &tenant);
             } else {
                 keys.tenants.unwell.lock().remove(&id);
             }
@@ -111,11 +116,9 @@ impl Reviews {
             locked.map(|names| format!("tenants without their key: {names}")),
         );
         keys.tenants.alerts.lock().publish(&keys.alerts);
-        listed(lingering)
     }
 
-    /// Returns the problem if a lock has failed to remove the tenant's key.
-    fn review(&mut self, keys: &Keys, serving: &Serving, tenant: &AwakeTenant) -> Option<String> {
+    fn review(&mut self, keys: &Keys, serving: &Serving, tenant: &AwakeTenant) {
         let name = tenant.name();
         let last_wanted = serving.engine.tenants().last_wanted(tenant.id);
         let status = status(serving, tenant);
@@ -127,16 +130,13 @@ impl Reviews {
         if matches!(status.key_state, TenantState::Revoked | TenantState::Unavailable) {
             self.locked.insert(tenant.id, name.clone());
         }
-        let is_locking =
-            (has_key || status.key_state == TenantState::Locking) && tenant.status.lock().lingered.is_some();
-        if is_opening && !is_locking {
+        if is_opening {
             self.opening.add(tenant.id, last_wanted);
-        } else if is_locking || !status.is_settled() {
+        } else if !status.is_settled() {
             self.unsettled.insert(tenant.id);
         }
-        let lingering =
-            (is_locking && is_overdue(tenant)).then(|| format!("the key of {name} is still in memory"));
-        let mut stuck = Vec::from_iter(lingering.clone());
+        let is_key_lingering = tenant.status.lock().is_key_lingering;
+        let mut stuck = Vec::from_iter(is_key_lingering.then(|| lingering_key::describe(tenant)));
         stuck.extend(status.damage.is_some().then(|| format!("a database of {name} is damaged")));
         let report = of_member(keys, serving, tenant, status);
         match concerns_peers(&report) {
@@ -148,14 +148,5 @@ impl Reviews {
         if !stuck.is_empty() || !is_opening {
             keys.tenants.alerts.lock().set(AlertKind::TenantStuck, tenant.id, &name, listed(stuck));
         }
-        lingering
     }
-}
-
-/// Counts a review that has found the key in memory, if the tenant should be locked.
-fn is_overdue(tenant: &AwakeTenant) -> bool {
-    tenant.status.lock().lingered.as_mut().is_some_and(|reviews| {
-        *reviews = reviews.saturating_add(1);
-        *reviews > LOCKING_REVIEWS
-    })
 }

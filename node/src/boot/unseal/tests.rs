@@ -221,7 +221,8 @@ async fn a_home_that_was_silent_for_too_long_is_not_gone_round_at_a_start() {
         policy: Policy { max_unreachable: Some(limit), ..restarted.policy },
         keystore: restarted.keystore.clone(),
     });
-    limited.keys.access.store_home_outage(&limited.keys.access.watched().unwrap(), Some(limit));
+    limited.keys.access.remember_home_outage(&limited.keys.access.watched().unwrap(), Some(limit));
+    limited.keys.access.save_state_files();
     let asking = {
         let unseal = limited.clone();
         tokio::spawn(async move { unseal.until_unsealed(true).await })
