@@ -47,9 +47,10 @@ const JSON: [&str; 4] =
     [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
 
 /// Public messages that were added after release 0.2.0. They can gain fields without breaking the driver's users.
-const NON_EXHAUSTIVE: [&str; 31] = [
+const NON_EXHAUSTIVE: [&str; 34] = [
     ".coffer.v1.AttestKeyPlaceRequest",
     ".coffer.v1.Attestation",
+    ".coffer.v1.BackgroundJob",
     ".coffer.v1.ChangeTenantRequest",
     ".coffer.v1.CheckRetirementRequest",
     ".coffer.v1.CheckRetirementResponse",
@@ -64,6 +65,8 @@ const NON_EXHAUSTIVE: [&str; 31] = [
     ".coffer.v1.FinishUpgradeResponse",
     ".coffer.v1.KeyPlace",
     ".coffer.v1.KeyPlaceKind",
+    ".coffer.v1.ListJobsRequest",
+    ".coffer.v1.ListJobsResponse",
     ".coffer.v1.ListKeyPlacesResponse",
     ".coffer.v1.MatchDatabasesRequest",
     ".coffer.v1.MatchDatabasesResponse",

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use coffer_proto::v1::admin_client::AdminClient;
 use coffer_proto::v1::{
     AddMemberRequest, ConfirmTimeRequest, ConfirmTimeResponse, FinishUpgradeRequest, FinishUpgradeResponse,
-    KeysRequest, KeysResponse, Member, PromoteMemberRequest, RemoveMemberRequest, SetMemberAddressesRequest,
-    StateHashRequest, StateHashResponse, StatusResponse, TransferLeaderRequest,
+    KeysRequest, KeysResponse, ListJobsRequest, ListJobsResponse, Member, PromoteMemberRequest,
+    RemoveMemberRequest, SetMemberAddressesRequest, StateHashRequest, StateHashResponse, StatusResponse,
+    TransferLeaderRequest,
 };
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use futures::future::join_all;
@@ -120,6 +121,16 @@ impl Admin {
             .await
     }
 
+    /// The background jobs of one member, with the last success and the last error of each. Not retried.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] if the member does not answer. A member of a release before 0.5.0 refuses the call.
+    pub async fn jobs(&self, endpoint: &str) -> Result<ListJobsResponse> {
+        let request = ListJobsRequest::default();
+        self.ask(endpoint, request, |mut client, request| async move { client.list_jobs(request).await })
+            .await
+    }
+
     /// Hashes a collection (all of the database's if the name is empty) on one member, once it has applied the log
     /// through `at_least_index`. Not retried.
     ///
@@ -141,7 +152,7 @@ impl Admin {
             .await
     }
 
-    /// Transfers leadership to member `to`, or to the most up-to-date voter. Returns the id of the new leader.
+    /// Transfers leadership to member `to`, or to the voter that can serve the most. Returns the id of the new leader.
     ///
     /// # Errors
     /// [`Error::Refused`] says why it is not possible.

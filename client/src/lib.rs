@@ -99,8 +99,9 @@ pub use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS, MAX_DOCUMENT_
 /// The messages of the admin service.
 pub mod status {
     pub use coffer_proto::v1::{
-        CollectionHash, DestroyedKey, EncryptionStatus, KeyInfo, KeysResponse, Member, MemberProgress,
-        MemberState, MemberUsage, RaftRole, RegionStatus, StateHashResponse, StatusResponse,
+        BackgroundJob, CollectionHash, DestroyedKey, EncryptionStatus, KeyInfo, KeysResponse,
+        ListJobsResponse, Member, MemberProgress, MemberState, MemberUsage, RaftRole, RegionStatus,
+        StateHashResponse, StatusResponse,
     };
 }
 

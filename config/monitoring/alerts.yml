@@ -286,6 +286,12 @@ groups:
         annotations:
           summary: Background work, such as deleting expired documents, is overdue
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0101"
+      - alert: CofferJobFailing
+        expr: coffer_alerts{kind="job_failing"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A background job keeps failing or is stuck
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0105"
       - alert: CofferCopyStalled
         expr: coffer_alerts{kind="copy_stalled"} > 0
         labels: {severity: warning}

@@ -1,12 +1,11 @@
-//! Logs when this member becomes the leader, and notifies the other members when it shuts down. They must know before a
+//! Notifies the other members when this member shuts down. They must know before a
 //! leadership transfer: members are often stopped together, and one that is shutting down can't be the successor.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{LeadershipWatch, Member, PeerCall, PeerCallError};
+use coffer_replica::{Member, PeerCall, PeerCallError};
 use coffer_storage::LogStore;
-use coffer_storage::raft::Raft;
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -39,18 +38,4 @@ pub(crate) async fn announce_stopping(member: &Arc<Member>, log: &LogStore) {
         }
     });
     join_all(calls).await;
-}
-
-/// Logs each change of leadership, until it is dropped.
-pub(crate) async fn report_leadership(raft: &Raft) -> ! {
-    let mut leadership = LeadershipWatch::new(raft);
-    let mut before = None;
-    loop {
-        let now = leadership.changed().await;
-        match now {
-            Some(term) => tracing::info!(term, "this member leads"),
-            None => tracing::info!(term = before, "this member stopped leading"),
-        }
-        before = now;
-    }
 }

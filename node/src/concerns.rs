@@ -1,10 +1,11 @@
 //! Monitors a serving member, and sets its concerns: no leader, unreachable members, a changed address.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_replica::addresses::unstored_addresses;
+use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_replica::{Concern, Member, RaftView};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use crate::config::ClusterSection;
 
@@ -17,25 +18,28 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const MOVE_IS_OVER: &str =
     "the replica set has stored all addresses in cluster.members: remove cluster.moved";
 
-/// Runs until it is dropped.
-pub(crate) async fn monitor_set(member: &Member, cluster: &ClusterSection) -> ! {
-    let Ok(serving) = member.serving() else { std::future::pending().await };
+/// Starts the job that sets the member's concerns.
+pub(crate) fn monitor_set(jobs: &Jobs, member: &Arc<Member>, cluster: &ClusterSection) {
     // A member that has just started hears of its leader in a moment.
-    let mut ticks = interval_at(Instant::now() + Duration::from_secs(2), POLL_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        if cluster.moved && unstored_addresses(&serving, &cluster.addresses()).is_empty() {
-            member.warn(MOVE_IS_OVER);
-        }
-        let now = serving.view();
-        member.concern(Concern::Address, other_address(&now, &member.identity().address));
-        member.concern(Concern::Set, waits_for_set(&now, cluster));
-        let started = now.membership().voter_ids().next().is_some();
-        let text = "there is no leader: a majority of the members is unreachable, so writes fail";
-        member.concern(Concern::Leader, (started && serving.lacks_leader()).then(|| text.to_owned()));
-        member.concern(Concern::Peers, silent(&now));
+    let job = Job::new("concerns").first_after(Duration::from_secs(2));
+    jobs.start(job, (member.clone(), cluster.clone()), |(member, cluster)| {
+        Box::pin(async { update(member, cluster) })
+    });
+}
+
+fn update(member: &Member, cluster: &ClusterSection) -> Step {
+    let serving = member.serving()?;
+    if cluster.moved && unstored_addresses(&serving, &cluster.addresses()).is_empty() {
+        member.warn(MOVE_IS_OVER);
     }
+    let now = serving.view();
+    member.concern(Concern::Address, other_address(&now, &member.identity().address));
+    member.concern(Concern::Set, waits_for_set(&now, cluster));
+    let started = now.membership().voter_ids().next().is_some();
+    let text = "there is no leader: a majority of the members is unreachable, so writes fail";
+    member.concern(Concern::Leader, (started && serving.lacks_leader()).then(|| text.to_owned()));
+    member.concern(Concern::Peers, silent(&now));
+    Ok(Next::After(POLL_INTERVAL))
 }
 
 /// Peers and drivers dial the stored address, so they can't reach a member whose `configured` address has changed.

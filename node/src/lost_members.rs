@@ -2,10 +2,12 @@
 //! the search for them outlives the survivor.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::FoundingRecord;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_replica::system_records::{Expect, put};
 use coffer_storage::SystemKind;
 use prost::Message;
@@ -23,23 +25,25 @@ pub(crate) fn read(serving: &Serving) -> BTreeMap<u64, String> {
     lost
 }
 
-/// Adds the lost members that this member's log names to the record. For the leader; never returns.
-pub(crate) async fn publish(serving: &Serving) -> ! {
-    while !serving.log.lost_members().is_empty() {
-        let (known, expected) = stored(serving);
-        let lost = read(serving);
-        if lost == known {
-            break;
-        }
-        let record = FoundingRecord { lost_members: lost.into_iter().collect(), ..FoundingRecord::default() };
-        if put(&serving.raft, SystemKind::Backup.number(), RECORD, expected, record.encode_to_vec(), TIMEOUT)
-            .await
-            .is_err()
-        {
-            tokio::time::sleep(TIMEOUT).await;
-        }
+/// Starts the leader's job that adds the lost members that this member's log names to the record.
+pub(crate) fn publish(jobs: &Jobs, serving: &Arc<Serving>) {
+    jobs.start(Job::new("lost_members").retry_after(TIMEOUT), serving.clone(), |serving| {
+        Box::pin(step(serving))
+    });
+}
+
+async fn step(serving: &Serving) -> Step {
+    if serving.log.lost_members().is_empty() {
+        return Ok(Next::Finished);
     }
-    std::future::pending().await
+    let (known, expected) = stored(serving);
+    let lost = read(serving);
+    if lost != known {
+        let record = FoundingRecord { lost_members: lost.into_iter().collect(), ..FoundingRecord::default() };
+        put(&serving.raft, SystemKind::Backup.number(), RECORD, expected, record.encode_to_vec(), TIMEOUT)
+            .await?;
+    }
+    Ok(Next::Finished)
 }
 
 /// The content of the record, and the condition for replacing it. An unreadable record counts as empty.

@@ -55,7 +55,7 @@ pub mod raft {
 }
 
 pub use blocking::blocking;
-pub use checkpoint::{Checkpointer, CheckpointerHandle};
+pub use checkpoint::{Checkpointer, Upkeep};
 pub use clock::Clock;
 pub use cluster_time::ClusterTime;
 pub use coffer_search::{DEFAULT_NAME as DEFAULT_SEARCH_INDEX, IndexKind as SearchIndexKind};
@@ -79,7 +79,7 @@ pub use log::{LogStore, PeerMemory, WallClock, rolled_back};
 pub use options::{OPEN_DATABASE_BYTES, StorageOptions};
 pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{FEATURE, Feature, Features};
-pub use rotation::{rebuild_form, remove_clear_copies};
+pub use rotation::{KeyMaintenance, rebuild_form, remove_clear_copies};
 pub use snapshot::{
     CopyLink, CopyReceiver, CopySender, ImageRepair, PinnedDatabase, PinnedDatabases, Replacement,
     SnapshotReceiver, SnapshotSource, read_export, send_image,

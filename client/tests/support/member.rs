@@ -457,6 +457,13 @@ impl Admin for FakeMember {
         Ok(Response::new(coffer_proto::message!(SetMemberAddressesResponse { members })))
     }
 
+    async fn list_jobs(
+        &self,
+        _: Request<coffer_proto::v1::ListJobsRequest>,
+    ) -> Result<Response<coffer_proto::v1::ListJobsResponse>, Status> {
+        Err(Status::unimplemented("as a member of release 0.4.0"))
+    }
+
     async fn finish_upgrade(
         &self,
         _: Request<FinishUpgradeRequest>,

@@ -35,6 +35,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
         Right::Status,
         &[
             "Admin/Keys",
+            "Admin/ListJobs",
             "Admin/StateHash",
             "Backups/CheckRetirement",
             "Backups/ListBackupKeys",
@@ -166,6 +167,7 @@ pub fn served_by(call: &str) -> ServedBy {
         | "Documents/ListCollections"
         | "Documents/ListDatabases" => ServedBy::ReadConcern,
         "Admin/Keys"
+        | "Admin/ListJobs"
         | "Admin/StateHash"
         | "Admin/Status"
         | "Health/Check"

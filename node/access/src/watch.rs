@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use coffer_keys::alerts::AlertKind;
+use coffer_replica::jobs::{Job, Next, Step};
 use coffer_tls::MemberTls;
-use futures::{Stream, StreamExt};
+use futures::Stream;
 
 use crate::access::Access;
 use crate::settings::TlsMode;
@@ -23,30 +24,41 @@ const EXPIRY_DAYS: u32 = 30;
 /// How long a new project owner is an alert.
 const OWNER_DAYS: u32 = 7;
 
-/// Works until the member drains. Each item of `reloads` has the files read at once.
-pub async fn watch(access: Arc<Access>, mut reloads: impl Stream<Item = ()> + Unpin) {
-    let member = &access.member;
-    warn_if_unprotected(&access);
-    let mut ticks = tokio::time::interval(INTERVAL);
-    let mut condition = member.watch();
-    let mut records = None;
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        records = records.or_else(|| Some(member.serving().ok()?.engine.system().changes()));
-        alert_owners(&access);
-        tokio::select! {
-            () = member.draining().cancelled() => return access.journal.flush(true),
-            Some(()) = async { records.as_mut()?.changed().await.ok() } => continue,
-            Ok(()) = condition.changed() => continue,
-            Some(()) = reloads.next() => {}
-            _ = ticks.tick() => {}
-        }
-        access.journal.flush(false);
-        if let Some(tls) = access.settings.tls.clone() {
-            let access = access.clone();
-            drop(tokio::task::spawn_blocking(move || check_certificates(&access, &tls)).await);
-        }
+/// Starts the jobs of access control, which run until the member drains. Each item of `reloads` has the files read at once.
+pub fn watch(access: &Arc<Access>, reloads: impl Stream<Item = ()> + Send + 'static) {
+    warn_if_unprotected(access);
+    let jobs = access.member.runner().process();
+    jobs.start(Job::new("owner_alerts").wake_on_records(&access.member), access.clone(), |access| {
+        Box::pin(async {
+            alert_owners(access);
+            Ok(Next::After(INTERVAL))
+        })
+    });
+    jobs.start(Job::new("access_log"), Counts(access.clone()), |counts| {
+        Box::pin(async {
+            counts.0.journal.flush(false);
+            Ok(Next::After(INTERVAL))
+        })
+    });
+    jobs.start(Job::new("certificates").wake_on_items(reloads), access.clone(), |access| {
+        Box::pin(reload(access))
+    });
+}
+
+/// The state of the job that writes the counts of logins and refusals to the access log. Writes the last counts when it is dropped.
+struct Counts(Arc<Access>);
+
+impl Drop for Counts {
+    fn drop(&mut self) {
+        self.0.journal.flush(true);
     }
+}
+
+async fn reload(access: &Arc<Access>) -> Step {
+    let Some(tls) = access.settings.tls.clone() else { return Ok(Next::Finished) };
+    let access = access.clone();
+    tokio::task::spawn_blocking(move || check_certificates(&access, &tls)).await?;
+    Ok(Next::After(INTERVAL))
 }
 
 fn warn_if_unprotected(access: &Access) {

@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
 use coffer_proto::v1::{BackupCheck, BackupInfo, BackupKeyCheck, CheckOutcome};
 
 use crate::backups::{Backups, lock};
-use crate::leader::{Task, needed_keys, survey};
+use crate::leader::{delays, needed_keys, survey};
 
 /// How long a good result still counts after the next check was due.
 const GRACE: Duration = Duration::from_secs(120);
@@ -82,7 +82,7 @@ pub(crate) fn of_stores(backups: &Backups, record: &BackupRecord) -> BackupCheck
     let leading = &backups.leading;
     let surveyed = unless_outdated(lock(&leading.surveyed).clone(), survey::PERIOD, backups.member.now_ms());
     let hidden = lock(&leading.hidden).clone();
-    let outage = lock(&leading.problems).get(&Task::Log).map(|(_, text)| text.clone());
+    let outage = delays::of_job(backups, delays::LOG).map(|delay| delay.text);
     let damage = Some(record.damage.clone()).filter(|what| !what.is_empty()).or(hidden.problem);
     let unchecked =
         (!hidden.is_known).then(|| "this leader has not looked for hidden objects yet".to_owned());

@@ -1,6 +1,7 @@
 //! The errors of backups, restores and restore tests.
 
 use coffer_archive::ArchiveError;
+use coffer_replica::jobs::JobError;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::StorageError;
 
@@ -46,6 +47,20 @@ impl From<BackupError> for ServiceError {
             BackupError::Storage(StorageError::DamagedImage(_)) => refuse(error.to_string()),
             BackupError::Storage(error) => Self::from_storage("work on backups", &error),
             BackupError::Archive(_) | BackupError::Differs(_) => refuse(error.to_string()),
+        }
+    }
+}
+
+impl From<BackupError> for JobError {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Service(error) => error.into(),
+            BackupError::Storage(error) => error.into(),
+            BackupError::Archive(ArchiveError::Cancelled) => Self::interruption(error),
+            // The alerts about the customer key and `backup_delayed` report these causes.
+            BackupError::Archive(ArchiveError::Kms { .. }) => Self::new(error).alerted_elsewhere(),
+            _ if error.is_outage() => Self::new(error).alerted_elsewhere(),
+            BackupError::Archive(_) | BackupError::Differs(_) => Self::new(error),
         }
     }
 }

@@ -41,6 +41,9 @@ mod worker;
 
 use std::sync::Arc;
 
+use coffer_replica::Serving;
+use coffer_replica::jobs::Jobs;
+
 pub use backups::{BackupLimits, Backups, RestoreOrigin};
 pub use error::BackupError;
 pub use extract::{Extract, Extracted};
@@ -51,12 +54,9 @@ pub use scratch::{Scratch, ScratchHost};
 pub use shipped_log::ShippedLog;
 pub use worker::hold_log;
 
-/// Runs the backup tasks that every member has, until the future is dropped. The member must be serving.
-pub async fn work(backups: &Arc<Backups>) -> ! {
-    let Ok(serving) = backups.member.serving() else { std::future::pending().await };
-    tokio::select! {
-        never = worker::follow(backups, &serving) => never,
-        never = worker::keep_keys(backups, &serving) => never,
-        never = scratch::cancel_for_erasures(backups, &serving) => never,
-    }
+/// Starts the background jobs for backups that every serving member has.
+pub fn start_jobs(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    worker::follow(jobs, backups, serving);
+    worker::keep_keys(jobs, backups, serving);
+    scratch::cancel_for_erasures(jobs, backups, serving);
 }

@@ -76,7 +76,7 @@ impl Backups {
     /// latest state, which would silently lack the last writes.
     pub(crate) async fn ship_for_restore(&self, target: Target) -> Result<()> {
         let shipment = || async move {
-            let result = self.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await;
+            let result = self.ship_now(&Deadline::after(RAFT_LIMIT)).await;
             let shipped = *self.leading.shipped.borrow();
             match target {
                 Target::Index(index) if index <= shipped.index => Ok(()),

@@ -22,6 +22,7 @@ use coffer_keyring::{ClusterId, DatabaseId, Keyring, KeystoreParams, MemberId, T
 use coffer_keys::Keys;
 use coffer_keys::tenants::ScratchContents;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, Jobs, Next};
 use coffer_storage::{Engine, Restoration, StorageError, StorageOptions, remove_tree};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -82,17 +83,15 @@ impl ScratchHost {
     }
 }
 
-/// Cancels the work of each scratch directory that has data of a tenant, as soon as the erasure of that tenant is ordered.
-pub(crate) async fn cancel_for_erasures(backups: &Backups, serving: &Serving) -> ! {
-    let mut changes = serving.engine.system().changes();
-    loop {
-        changes.mark_unchanged();
-        if let Ok(records) = serving.engine.system().tenants() {
-            backups.keys.scratch.cancel_for_erasures(&records);
-        }
-        // The sender lives as long as this future.
-        drop(changes.changed().await);
-    }
+/// Starts the job that cancels the work of each scratch directory that has data of a tenant, as soon as the erasure of that tenant is ordered.
+pub(crate) fn cancel_for_erasures(jobs: &Jobs, backups: &Backups, serving: &Serving) {
+    let job = Job::new("scratch_erasures").wake_on(serving.engine.system().changes());
+    jobs.start(job, (backups.keys.clone(), serving.engine.clone()), |(keys, engine)| {
+        Box::pin(async {
+            keys.scratch.cancel_for_erasures(&*engine.system().tenants()?);
+            Ok(Next::OnWake)
+        })
+    });
 }
 
 struct Folder {

@@ -71,11 +71,11 @@ impl Context {
         let write_bytes = member.limits().message_bytes() + SMALL_WRITES_BYTES;
         let open_cursors =
             Arc::new(Cursors::new(CursorLimits::from(member.limits()), member.requests().memory()));
-        open_cursors.spawn_reaper(member.draining().clone());
+        open_cursors.start_reaper(member.runner().process());
         let transactions = Arc::new(Transactions::new(member.limits(), member.requests().memory()));
-        transactions.spawn_reaper(&member);
+        transactions.start_reaper(&member);
         let snapshots = Arc::<KeptSnapshots>::default();
-        snapshots.spawn_reaper(member.draining().clone());
+        snapshots.start_reaper(member.runner().process());
         let activity = Arc::<Activity>::default();
         let host = member.identity().address.clone();
         Self {

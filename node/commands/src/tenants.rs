@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use coffer_keyring::DatabaseId;
 use coffer_memory::Consumer;
+use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::OPENING_LIMIT;
-use tokio::time::{sleep, timeout, timeout_at};
+use tokio::time::timeout_at;
 
 use crate::context::Context;
 
@@ -55,23 +56,24 @@ pub(crate) async fn opened(
     })
 }
 
-/// Ends the cursors, transactions, shapes and profiles of locked databases, until it is dropped. They hold documents,
-/// and with their snapshots the tenant's key.
-pub async fn end_work_of_locked(context: &Context) -> ! {
-    let Ok(serving) = context.serving() else { std::future::pending().await };
-    let mut changes = serving.engine.tenants().changes();
-    loop {
-        drop(timeout(POLL_INTERVAL, changes.changed()).await);
-        if serving.engine.tenants().exist() {
-            context.open_cursors.end_databases(|name| serving.engine.tenants().is_shut(name));
-            context.transactions.abort_locked();
-            let databases = serving.engine.databases();
-            context.index_builds.forget_failures(|id| {
-                databases.is_locked(DatabaseId(id)) || databases.name(DatabaseId(id)).is_none()
-            });
-            context.monitor.forget_dropped(&serving.engine);
-        }
-        // A start unlocks thousands of databases, one after the other.
-        sleep(POLL_INTERVAL / 10).await;
+/// Starts the job that ends the cursors, transactions, shapes and profiles of locked databases. They hold documents, and with their
+/// snapshots the tenant's key.
+pub fn end_work_of_locked(jobs: &Jobs, context: &Context, serving: &Serving) {
+    // The job rests, because a start unlocks thousands of databases, one after the other.
+    let job = Job::new("locked_tenants").wake_on(serving.engine.tenants().changes()).rest(POLL_INTERVAL / 10);
+    jobs.start(job, context.clone(), |context| Box::pin(async { end_work(context) }));
+}
+
+fn end_work(context: &Context) -> Step {
+    let serving = context.member.serving()?;
+    if serving.engine.tenants().exist() {
+        context.open_cursors.end_databases(|name| serving.engine.tenants().is_shut(name));
+        context.transactions.abort_locked();
+        let databases = serving.engine.databases();
+        context.index_builds.forget_failures(|id| {
+            databases.is_locked(DatabaseId(id)) || databases.name(DatabaseId(id)).is_none()
+        });
+        context.monitor.forget_dropped(&serving.engine);
     }
+    Ok(Next::After(POLL_INTERVAL))
 }

@@ -12,12 +12,11 @@ use std::time::Duration;
 
 use bson::oid::ObjectId;
 use bson::{Document, doc};
-use coffer_replica::LeadershipWatch;
 use coffer_replica::RaftView;
+use coffer_replica::jobs::{Job, Next};
 use coffer_replica::membership::members;
 use coffer_replica::{Member, Serving};
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 /// The interval of checks for changes without an event, such as a majority that became silent.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -92,7 +91,12 @@ impl Topology {
     pub(crate) fn start(member: Arc<Member>, names: SetNames) -> Arc<Self> {
         let view = watch::Sender::new(SetView::default());
         let topology = Arc::new(Self { member, names, process_id: ObjectId::new(), view });
-        tokio::spawn(topology.clone().follow());
+        let member = &topology.member;
+        let job = Job::new("topology").wake_on(member.watch()).wake_on_roles(member);
+        member
+            .runner()
+            .process()
+            .start(job, Follower(topology.clone()), |follower| Box::pin(async { Ok(follower.step()) }));
         topology
     }
 
@@ -121,6 +125,11 @@ impl Topology {
         read(&self.view.borrow())
     }
 
+    /// Subscribes to the changes of the topology.
+    pub fn changes(&self) -> watch::Receiver<SetView> {
+        self.view.subscribe()
+    }
+
     /// Waits until the topology meets a condition.
     pub async fn until(&self, condition: impl FnMut(&SetView) -> bool) {
         // The sender lives as long as `self`.
@@ -144,30 +153,30 @@ impl Topology {
             None => view.hosts.get(&id).map(|host| host.address.as_str()),
         }
     }
+}
 
-    async fn follow(self: Arc<Self>) {
-        let mut condition = self.member.watch();
-        let mut server = None;
-        while !self.member.draining().is_cancelled() {
-            if let Ok(serving) = self.member.serving() {
-                server.get_or_insert_with(|| LeadershipWatch::new(&serving.raft));
-                self.member.freshness().current_at_ms(serving.engine.databases().published_index());
-            }
-            let standing = self.current().standing;
-            if standing == Standing::Primary {
-                // So that it is not considered stale when it becomes a follower.
-                self.member.freshness().committed(0, self.member.now_ms());
-            }
-            let is_elected = standing == Standing::Elected;
-            let raft_changed = async { server.as_mut()?.roles_changed().await.then_some(()) };
-            tokio::select! {
-                Some(()) = raft_changed => {}
-                Ok(()) = condition.changed() => {}
-                () = self.member.draining().cancelled() => {}
-                () = sleep(if is_elected { ELECTED_INTERVAL } else { CHECK_INTERVAL }) => {}
-            }
+/// The state of the job that keeps the topology up to date.
+struct Follower(Arc<Topology>);
+
+impl Follower {
+    fn step(&self) -> Next {
+        let member = &self.0.member;
+        if let Ok(serving) = member.serving() {
+            member.freshness().current_at_ms(serving.engine.databases().published_index());
         }
-        self.current();
+        let standing = self.0.current().standing;
+        if standing == Standing::Primary {
+            // So that it is not considered stale when it becomes a follower.
+            member.freshness().committed(0, member.now_ms());
+        }
+        Next::After(if standing == Standing::Elected { ELECTED_INTERVAL } else { CHECK_INTERVAL })
+    }
+}
+
+/// Publishes the last topology, in which the member is unavailable.
+impl Drop for Follower {
+    fn drop(&mut self) {
+        self.0.current();
     }
 }
 

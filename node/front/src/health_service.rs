@@ -6,8 +6,10 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use coffer_commands::{SetView, Standing, Topology};
+use coffer_commands::{Context, Standing, Topology};
 use coffer_proto::wire::LEADER_HEALTH_NAME;
+use coffer_replica::jobs::{Job, Next, Step};
+use coffer_replica::{Concern, Member, MemberState};
 use futures::stream::once;
 use futures::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
@@ -22,19 +24,46 @@ pub fn server(reporter: &HealthReporter, draining: CancellationToken) -> HealthS
     HealthServer::new(Draining { inner: HealthService::from_health_reporter(reporter.clone()), draining })
 }
 
-/// Keeps the name [`LEADER_HEALTH_NAME`] SERVING exactly while this member can take writes, until `draining`.
-pub async fn report_leader(topology: Arc<Topology>, reporter: HealthReporter, draining: CancellationToken) {
-    let is_primary = |view: &SetView| view.standing == Standing::Primary;
-    let follow = async {
-        loop {
-            reporter.set_service_status(LEADER_HEALTH_NAME, ServingStatus::NotServing).await;
-            topology.until(is_primary).await;
-            reporter.set_service_status(LEADER_HEALTH_NAME, ServingStatus::Serving).await;
-            topology.until(|view| !is_primary(view)).await;
-        }
+/// Starts the job that keeps the health of `services` up to date, and that of the name [`LEADER_HEALTH_NAME`], which is SERVING exactly
+/// while this member can take writes.
+pub fn start_reports(context: &Context, reporter: HealthReporter, services: &'static [&'static str]) {
+    let member = &context.member;
+    // A change of the member's concerns changes its condition too.
+    let job = Job::new("health_checks").wake_on(member.watch()).wake_on(context.topology.changes());
+    let reports = Reports {
+        member: member.clone(),
+        topology: context.topology.clone(),
+        reporter,
+        names: [services, &[LEADER_HEALTH_NAME]],
+        reported: [None; 2],
     };
-    draining.run_until_cancelled(follow).await;
-    reporter.set_service_status(LEADER_HEALTH_NAME, ServingStatus::NotServing).await;
+    member.runner().process().start(job, reports, |reports| Box::pin(reports.step()));
+}
+
+struct Reports {
+    member: Arc<Member>,
+    topology: Arc<Topology>,
+    reporter: HealthReporter,
+    /// The names of the services, and the name for the leader.
+    names: [&'static [&'static str]; 2],
+    /// Whether each group of `names` was last reported as SERVING. Every report reaches all watching clients, so only changes are reported.
+    reported: [Option<bool>; 2],
+}
+
+impl Reports {
+    async fn step(&mut self) -> Step {
+        let serves = self.member.state() == MemberState::Serving && !self.member.has_concern(Concern::Leader);
+        let takes_writes = self.topology.peek(|view| view.standing == Standing::Primary);
+        for (group, is_up) in [serves, takes_writes].into_iter().enumerate() {
+            if self.reported[group].replace(is_up) != Some(is_up) {
+                let status = if is_up { ServingStatus::Serving } else { ServingStatus::NotServing };
+                for name in self.names[group] {
+                    self.reporter.set_service_status(*name, status).await;
+                }
+            }
+        }
+        Ok(Next::OnWake)
+    }
 }
 
 struct Draining {
@@ -52,7 +81,12 @@ impl Health for Draining {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
-        self.inner.check(request).await
+        let mut response = self.inner.check(request).await?;
+        // The job that reports the health has ended by then.
+        if self.draining.is_cancelled() {
+            response.get_mut().status = ServingStatus::NotServing as i32;
+        }
+        Ok(response)
     }
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Watch>, Status> {

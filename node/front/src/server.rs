@@ -25,7 +25,6 @@ use coffer_proto::v1::monitoring_server::MonitoringServer;
 use coffer_proto::v1::tenant_lifecycle_server::TenantLifecycleServer;
 use coffer_proto::v1::tenants_server::TenantsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
-use coffer_replica::{Concern, Member, MemberState};
 use coffer_wire::Protocol;
 use futures::future::join_all;
 use socket2::SockRef;
@@ -37,7 +36,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::server::NamedService;
 use tonic::transport::Server;
-use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::util::MapResponseLayer;
 
@@ -139,12 +137,7 @@ pub fn spawn(
         .add_service(coffer_backup::peers::server(backups))
         .add_service(coffer_replica::transport::server(member.clone()))
         .add_service(grpc::members(rotator, context.clone()));
-    tokio::spawn(health_service::report_leader(
-        context.topology.clone(),
-        reporter.clone(),
-        member.draining().clone(),
-    ));
-    tokio::spawn(report_health(member.clone(), reporter));
+    health_service::start_reports(&context, reporter, &HEALTH_NAMES);
     // The channel is bounded in effect, because each connection holds a permit from `places`.
     let (grpc, connections) = mpsc::unbounded_channel();
     let port = Arc::new(Port {
@@ -191,9 +184,10 @@ impl Port {
         if let Err(error) = SockRef::from(&listener).listen(BACKLOG) {
             tracing::debug!(%error, "can't set the backlog");
         }
-        while let Some(connection) =
-            accept(&listener, &self.places, |address| self.access.connected(address, self.max_connections))
-                .await
+        while let Some(connection) = accept(&listener, &self.places, &self.access.member, |address| {
+            self.access.connected(address, self.max_connections)
+        })
+        .await
         {
             self.tasks.spawn(self.clone().route(connection, horizon));
         }
@@ -226,38 +220,20 @@ impl Port {
     }
 }
 
-/// Keeps `grpc.health.v1` up to date, for the whole server and for each public service. A member is healthy while serving with a
-/// leader that a majority confirms.
-async fn report_health(member: Arc<Member>, reporter: HealthReporter) {
-    let mut condition = member.watch();
-    let weak_member = Arc::downgrade(&member);
-    drop(member);
-    loop {
-        // A change of the concerns changes the condition's reason, and so ends the wait below.
-        let is_serving = condition.borrow_and_update().state == MemberState::Serving;
-        let serving =
-            is_serving && weak_member.upgrade().is_some_and(|member| !member.has_concern(Concern::Leader));
-        let status = if serving { ServingStatus::Serving } else { ServingStatus::NotServing };
-        for service in [
-            "",
-            <DocumentsServer<DocumentsService> as NamedService>::NAME,
-            <TransactionsServer<TransactionsService> as NamedService>::NAME,
-            <ChangeStreamsServer<ChangeStreamsService> as NamedService>::NAME,
-            <AdminServer<AdminService> as NamedService>::NAME,
-            <MonitoringServer<grpc::MonitoringService> as NamedService>::NAME,
-            <KeyAdminServer<KeyAdminService> as NamedService>::NAME,
-            <KmsAccessServer<KeyAdminService> as NamedService>::NAME,
-            <TenantsServer<grpc::TenantsService> as NamedService>::NAME,
-            <TenantLifecycleServer<grpc::TenantsService> as NamedService>::NAME,
-            <BackupsServer<BackupsService> as NamedService>::NAME,
-        ] {
-            reporter.set_service_status(service, status).await;
-        }
-        if condition.changed().await.is_err() {
-            return;
-        }
-    }
-}
+/// The names whose health is that of the member. The empty name stands for the whole server.
+const HEALTH_NAMES: [&str; 11] = [
+    "",
+    <DocumentsServer<DocumentsService> as NamedService>::NAME,
+    <TransactionsServer<TransactionsService> as NamedService>::NAME,
+    <ChangeStreamsServer<ChangeStreamsService> as NamedService>::NAME,
+    <AdminServer<AdminService> as NamedService>::NAME,
+    <MonitoringServer<grpc::MonitoringService> as NamedService>::NAME,
+    <KeyAdminServer<KeyAdminService> as NamedService>::NAME,
+    <KmsAccessServer<KeyAdminService> as NamedService>::NAME,
+    <TenantsServer<grpc::TenantsService> as NamedService>::NAME,
+    <TenantLifecycleServer<grpc::TenantsService> as NamedService>::NAME,
+    <BackupsServer<BackupsService> as NamedService>::NAME,
+];
 
 #[cfg(test)]
 pub(crate) mod tests {
@@ -266,7 +242,7 @@ pub(crate) mod tests {
     use coffer_keyring::{ClusterId, MemberId};
     use coffer_keys::Keys;
     use coffer_keys::cmk::KeyAccess;
-    use coffer_replica::{Limits, MemberIdentity};
+    use coffer_replica::{Limits, Member, MemberIdentity, MemberState};
     use tokio::net::TcpStream;
     use tokio::time::timeout;
     use tonic::transport::Endpoint;

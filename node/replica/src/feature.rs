@@ -1,25 +1,28 @@
-//! The feature version in force, which limits what commands may use during a rolling upgrade, and the task that raises
+//! The feature version in force, which limits what commands may use during a rolling upgrade, and the job that raises
 //! it once all members support a higher version.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_document::ErrorCode;
 use coffer_storage::{Feature, Features, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::{sleep, timeout};
 
 use crate::error::{ServiceError, Uncertainty};
+use crate::jobs::{Job, Jobs, Next, Step};
 use crate::member::Member;
 use crate::membership::{leading, probe, refused};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::serving::Serving;
-use crate::system_records::{self, Expect};
+use crate::system_records::{self, Expect, PutError};
 use crate::time::Deadline;
 
-/// How often [`raise_features`] checks the versions that members have reported, and how long it waits after failing to
-/// write the record.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How often [`raise_features`] checks the versions that members have reported, until this program's version is in force.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The pause after a failure to write the record.
+const RETRY: Duration = Duration::from_millis(200);
 
 /// How often the leader looks for members that run an older program than the release in force.
 const DOWNGRADE_INTERVAL: Duration = Duration::from_secs(1);
@@ -65,46 +68,46 @@ pub(crate) fn require_version(in_force: Features, version: u32) -> Result<(), Re
     Err(Refusal { kind: RefusalKind::State, ..Refusal::new(ErrorCode::CommandNotSupported, message) })
 }
 
-/// Raises the feature version in force, by writing a system record whenever all members have reported a higher version
-/// than the recorded one. The write succeeds only on the leader. Never returns.
-pub async fn raise_features(serving: &Serving) -> ! {
-    loop {
-        let recorded = serving.engine.system().recorded_features();
-        if recorded == Some(Features::OWN) {
-            stop_downgraded_members(serving).await;
-        }
-        let mut metrics = serving.raft.metrics();
-        let heard = {
-            let metrics = metrics.borrow_and_update();
-            serving.log.peer_memory().shared_features(metrics.id, metrics.membership_config.membership())
-        };
-        if recorded.is_some_and(|recorded| recorded.covers(heard.version())) {
-            drop(timeout(POLL_INTERVAL, metrics.changed()).await);
-        } else if !record(serving, heard, RECORD_LIMIT).await {
-            sleep(POLL_INTERVAL).await;
-        }
+/// Starts the leader's job that raises the feature version in force, by writing a system record whenever all members have reported a
+/// higher version than the recorded one.
+pub fn raise_features(jobs: &Jobs, serving: &Arc<Serving>) {
+    let job = Job::new("feature_version").retry_after(RETRY);
+    jobs.start(job, (serving.clone(), BTreeMap::new()), |(serving, told)| Box::pin(step(serving, told)));
+}
+
+/// `told` has the incarnation of each downgraded member for which the record was repeated.
+async fn step(serving: &Serving, told: &mut BTreeMap<u64, u64>) -> Step {
+    let recorded = serving.engine.system().recorded_features();
+    if recorded == Some(Features::OWN) {
+        stop_downgraded_members(serving, told).await?;
+        return Ok(Next::After(DOWNGRADE_INTERVAL));
     }
+    let heard =
+        serving.with_view(|view| serving.log.peer_memory().shared_features(view.id(), view.membership()));
+    if recorded.is_none_or(|recorded| !recorded.covers(heard.version())) {
+        record(serving, heard, RECORD_LIMIT).await?;
+    }
+    Ok(Next::After(POLL_INTERVAL))
 }
 
 /// Repeats the record of this program's features for each start of a member that reports earlier ones. The write changes nothing, but an
 /// older program can't apply it, and exits. Without it, a downgraded member would serve until some later command needs a new feature.
-async fn stop_downgraded_members(serving: &Serving) -> ! {
-    let mut told = BTreeMap::new();
-    loop {
-        sleep(DOWNGRADE_INTERVAL).await;
-        let members: Vec<u64> =
-            serving.with_view(|view| view.membership().nodes().map(|(id, _)| *id).collect());
-        for id in members {
-            let stamp = serving
-                .log
-                .peer_memory()
-                .stamp_of(id)
-                .filter(|stamp| Features::of(stamp.feature) < Features::OWN);
-            if stamp.is_some_and(|stamp| told.insert(id, stamp.incarnation) != Some(stamp.incarnation)) {
-                record(serving, Features::OWN, RECORD_LIMIT).await;
-            }
+async fn stop_downgraded_members(serving: &Serving, told: &mut BTreeMap<u64, u64>) -> Result<(), PutError> {
+    let members: Vec<u64> = serving.with_view(|view| view.membership().nodes().map(|(id, _)| *id).collect());
+    for id in members {
+        let stamp = serving
+            .log
+            .peer_memory()
+            .stamp_of(id)
+            .filter(|stamp| Features::of(stamp.feature) < Features::OWN);
+        if let Some(stamp) = stamp.filter(|stamp| told.get(&id) != Some(&stamp.incarnation)) {
+            match record(serving, Features::OWN, RECORD_LIMIT).await {
+                Ok(()) | Err(PutError::Conflict { .. }) => told.insert(id, stamp.incarnation),
+                Err(error) => return Err(error),
+            };
         }
     }
+    Ok(())
 }
 
 /// Puts this program's features in force, although members hold an earlier release. Returns false if they were in force already.
@@ -130,7 +133,7 @@ pub async fn finish_upgrade(
             )));
         }
     }
-    if record(serving, Features::OWN, deadline.left()).await || is_in_force() {
+    if record(serving, Features::OWN, deadline.left()).await.is_ok() || is_in_force() {
         return Ok(true);
     }
     Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
@@ -142,24 +145,21 @@ pub async fn finish_upgrade(
 /// A failure is ignored, because the write that follows runs into the same cause and reports it.
 pub(crate) async fn record_first_feature(serving: &Serving, deadline: &Deadline) {
     if serving.engine.system().recorded_features().is_none() {
-        record(serving, serving.features(), deadline.left()).await;
+        drop(record(serving, serving.features(), deadline.left()).await);
     }
 }
 
-/// Writes the system record that puts `features` in force. Returns `false` if the write fails, the record already
-/// exists, or the version is too old to have such a record.
-async fn record(serving: &Serving, features: Features, limit: Duration) -> bool {
-    let (Some(id), kind) = (features.record_id(), SystemKind::Parameter.number()) else { return false };
-    let put = system_records::put(&serving.raft, kind, &id, Expect::Absent, Vec::new(), limit).await;
-    match &put {
-        Ok(_) => tracing::info!(
-            feature = features.version(),
-            release = features.release(),
-            "all members know a higher feature version, which is now in force"
-        ),
-        Err(error) => tracing::debug!(%error, "the feature version was not recorded"),
-    }
-    put.is_ok()
+/// Writes the system record that puts `features` in force, unless the version is too old to have such a record. Fails with a conflict if
+/// the record already exists.
+async fn record(serving: &Serving, features: Features, limit: Duration) -> Result<(), PutError> {
+    let (Some(id), kind) = (features.record_id(), SystemKind::Parameter.number()) else { return Ok(()) };
+    system_records::put(&serving.raft, kind, &id, Expect::Absent, Vec::new(), limit).await?;
+    tracing::info!(
+        feature = features.version(),
+        release = features.release(),
+        "all members know a higher feature version, which is now in force"
+    );
+    Ok(())
 }
 
 #[cfg(test)]

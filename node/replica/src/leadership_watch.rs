@@ -46,20 +46,3 @@ impl LeadershipWatch {
         self.seen
     }
 }
-
-/// Runs `work(term)` in each term in which this member is the leader, and drops that future when the leadership ends.
-/// Never returns.
-pub async fn each_term<F: Future<Output = !>>(raft: &Raft, work: impl Fn(u64) -> F) -> ! {
-    let mut leadership = LeadershipWatch::new(raft);
-    loop {
-        let Some(term) = leadership.current() else {
-            leadership.changed().await;
-            continue;
-        };
-        tokio::select! {
-            biased;
-            _ = leadership.changed() => {}
-            never = work(term) => match never {},
-        }
-    }
-}

@@ -1,11 +1,14 @@
 //! Keeps a member whose volume is not mounted from founding a second, empty replica set. The data directory can't tell that case from a first
 //! start, so the evidence comes from outside: `cluster.may_found`, or a marker file in `cluster.marker_dir`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use coffer_disk::machine_disk;
 use coffer_replica::Member;
-use coffer_storage::{LogStore, blocking};
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
+use coffer_storage::LogStore;
 
 use super::{BootError, is_first};
 use crate::config::Config;
@@ -25,24 +28,47 @@ pub(crate) fn check_may_be_empty(config: &Config) -> Result<(), BootError> {
     Err(BootError::Empty { path: config.storage.data_dir.clone(), why })
 }
 
-/// Creates the marker as soon as the member's `log` has an entry on stable storage, if `cluster.marker_dir` is set. Never returns.
-pub(crate) async fn keep_marker(member: &Member, log: &LogStore, config: &Config) -> ! {
-    if log.wait_flushed(0).await.is_ok()
-        && let Err(error) = blocking(|| write_marker(config))
-    {
-        member.warn(format!(
-            "can't write to cluster.marker_dir, so an unmounted volume would go unnoticed: {error}"
-        ));
-    }
-    std::future::pending().await
+/// Starts the job that creates the marker as soon as the member's `log` has an entry on stable storage, if `cluster.marker_dir` is set.
+pub(crate) fn keep_marker(jobs: &Jobs, member: &Arc<Member>, log: &LogStore, config: &Config) {
+    let Some(path) = marker(config) else { return };
+    // A new member can wait for its first entry for any time.
+    let job = Job::new("data_marker").stuck_after(Duration::MAX);
+    let marker = Marker { member: member.clone(), log: log.clone(), path, warning: None };
+    jobs.start(job, marker, |marker| Box::pin(marker.step()));
 }
 
-fn write_marker(config: &Config) -> std::io::Result<()> {
-    let Some(marker) = marker(config).filter(|marker| !marker.exists()) else { return Ok(()) };
+struct Marker {
+    member: Arc<Member>,
+    log: LogStore,
+    path: PathBuf,
+    /// The warning in the member's status about the last attempt.
+    warning: Option<String>,
+}
+
+impl Marker {
+    async fn step(&mut self) -> Step {
+        self.log.wait_flushed(0).await.map_err(JobError::interruption)?;
+        let path = self.path.clone();
+        let written = tokio::task::spawn_blocking(move || write_marker(&path)).await?;
+        if let Some(earlier) = self.warning.take() {
+            self.member.withdraw_warning(&earlier);
+        }
+        let Err(error) = written else { return Ok(Next::Finished) };
+        let text =
+            format!("can't write to cluster.marker_dir, so an unmounted volume would go unnoticed: {error}");
+        self.member.warn(&text);
+        self.warning = Some(text.clone());
+        Err(JobError::new(text))
+    }
+}
+
+/// Blocks.
+fn write_marker(marker: &Path) -> std::io::Result<()> {
+    let Some(directory) = marker.parent().filter(|_| !marker.exists()) else { return Ok(()) };
     let disk = machine_disk();
-    disk.create_dir_all(&config.cluster.marker_dir)?;
-    disk.write_synced(&marker, b"")?;
-    disk.sync_dir(&config.cluster.marker_dir)
+    disk.create_dir_all(directory)?;
+    disk.write_synced(marker, b"")?;
+    disk.sync_dir(directory)
 }
 
 fn marker(config: &Config) -> Option<PathBuf> {

@@ -54,9 +54,7 @@ use coffer_keys::rotation::{Rotator, may_turn_off};
 use coffer_proto::founding::Founding;
 use coffer_replica::{MemberIdentity, MemberState, has_cluster};
 use coffer_storage::raft::Raft;
-use coffer_storage::{
-    Checkpointer, CheckpointerHandle, Engine, LogStore, StorageOptions, remove_clear_copies,
-};
+use coffer_storage::{Engine, LogStore, StorageOptions, remove_clear_copies};
 use form::Ordered;
 use peers::Peers;
 use unseal::{Unseal, Unsealed, adopt_cached};
@@ -76,7 +74,6 @@ pub(crate) struct Running {
     pub(crate) raft: Raft,
     pub(crate) engine: Arc<Engine>,
     pub(crate) log: LogStore,
-    pub(crate) checkpointer: CheckpointerHandle,
     /// Why damaged databases were not repaired at this start.
     pub(crate) repair_failure: Option<String>,
 }
@@ -163,12 +160,12 @@ pub(crate) async fn bring_up(
     // Steps 15 and 16.
     let raft = raft::build(&keys.member, &config.cluster, &config.raft, log.clone(), engine.clone()).await?;
     raft::run(&keys.member, &config.raft, &raft, engine.clone(), log.clone(), keyring);
-    let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
+    crate::storage_jobs::start(keys.member.runner().storage(), &engine, &log, &raft);
     // Step 17.
     if starts_set {
         raft::start_set(&keys.member, &raft, peers.oldest_program(), &config.cluster).await?;
     }
-    Ok(Running { raft, engine, log, checkpointer, repair_failure })
+    Ok(Running { raft, engine, log, repair_failure })
 }
 
 /// The warning that a member with encryption off logs at its start and shows in its status.

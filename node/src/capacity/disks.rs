@@ -6,21 +6,15 @@ use std::time::Duration;
 
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
-use coffer_replica::{Ineligible, Serving, hand_over};
+use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_storage::Room;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 
 use super::Ballast;
 use crate::config::Size;
 
 const INTERVAL: Duration = Duration::from_millis(250);
-
-/// How long a leader must be short of space before it hands over. Disks of one size fill up together, and then a successor
-/// would be short a moment later.
-const HANDOVER_DELAY: Duration = Duration::from_secs(2);
-
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The disks of the voters, as a leader knows them.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -62,51 +56,37 @@ impl Voters {
     }
 }
 
-/// Keeps the alert, the ballast and the leader's view of its peers up to date.
-pub(super) async fn watch(keys: &Keys, serving: &Arc<Serving>) -> ! {
-    let databases = serving.engine.databases();
-    let space = databases.space();
-    let mut ballast = Ballast::in_dir(databases.data_dir());
-    loop {
-        space.set_blocking_peers(Voters::of(serving).blocking_peers());
-        let text = (space.room() != Room::Enough).then(|| {
-            let reserve = Size::mib(space.reserve() >> 20);
-            format!("this member's disk has only its reserve of {reserve} left: enlarge the disk, or drop a database")
-        });
-        keys.alerts.set(AlertKind::DiskReserve, "", text);
-        if let Some(bytes) = ballast.wanted_size(space) {
-            let resized = spawn_blocking(move || ballast.resize(bytes)).await;
-            ballast = resized.unwrap_or_else(|_| Ballast::in_dir(databases.data_dir()));
-        }
-        sleep(INTERVAL).await;
-    }
+/// Starts the job that keeps the alert, the ballast and the leader's view of its peers up to date.
+pub(super) fn watch(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>) {
+    jobs.start(Job::new("disk_space"), (keys.clone(), serving.clone(), None), |(keys, serving, ballast)| {
+        Box::pin(step(keys, serving, ballast))
+    });
 }
 
-/// Transfers leadership while this member's disk is the only reason to refuse writes.
-pub(super) async fn hand_over_when_short(serving: &Serving) -> ! {
-    let successors = || {
-        let voters = Voters::of(serving);
-        let is_short = serving.engine.databases().space().room() != Room::Enough;
-        if is_short && voters.majority_has_room() { voters.with_room } else { Vec::new() }
+/// `ballast` is `None` before the first step, and while a blocking thread has the ballast.
+async fn step(keys: &Keys, serving: &Serving, ballast: &mut Option<Ballast>) -> Step {
+    let databases = serving.engine.databases();
+    let space = databases.space();
+    space.set_blocking_peers(Voters::of(serving).blocking_peers());
+    let text = (space.room() != Room::Enough).then(|| {
+        let reserve = Size::mib(space.reserve() >> 20);
+        format!(
+            "this member's disk has only its reserve of {reserve} left: enlarge the disk, or drop a database"
+        )
+    });
+    keys.alerts.set(AlertKind::DiskReserve, "", text);
+    let mut present = match ballast.take() {
+        Some(present) => present,
+        None => {
+            let directory = databases.data_dir().to_owned();
+            spawn_blocking(move || Ballast::in_dir(&directory)).await?
+        }
     };
-    loop {
-        sleep(INTERVAL).await;
-        if successors().is_empty() {
-            continue;
-        }
-        sleep(HANDOVER_DELAY).await;
-        let ineligible = Ineligible::known(&serving.engine, &serving.log);
-        let eligible = successors().into_iter().filter(|id| ineligible.may_lead(*id, None));
-        let Some(successor) = eligible.max_by_key(|id| serving.with_view(|raft| raft.matched(*id))) else {
-            continue;
-        };
-        match hand_over(&serving.raft, Some(successor), &ineligible, HANDOVER_TIMEOUT).await {
-            Ok(leader) => {
-                tracing::info!(leader, "transferred leadership, because this member's disk is nearly full")
-            }
-            Err(error) => tracing::debug!(%error, "a leader with a full disk could not transfer leadership"),
-        }
+    if let Some(bytes) = present.wanted_size(space) {
+        present = spawn_blocking(move || present.resize(bytes)).await?;
     }
+    *ballast = Some(present);
+    Ok(Next::After(INTERVAL))
 }
 
 #[cfg(test)]

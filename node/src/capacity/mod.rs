@@ -3,13 +3,14 @@
 mod ballast;
 mod disks;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, Jobs, Next};
 use coffer_replica::scheduler::WorkKind;
-use tokio::time::sleep;
 
 pub(crate) use self::ballast::Ballast;
 
@@ -19,30 +20,29 @@ const WORK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a copy may make no progress before that raises an alert. It covers the reboot of a machine.
 const COPY_STALL: Duration = Duration::from_mins(10);
 
-/// Runs while the member serves, until it is dropped.
-pub(crate) async fn watch(keys: &Keys) -> ! {
-    let Ok(serving) = &keys.member.serving() else { std::future::pending().await };
-    tokio::select! {
-        never = disks::watch(keys, serving) => never,
-        never = disks::hand_over_when_short(serving) => never,
-        never = watch_work(keys, serving) => never,
-    }
+/// Starts the jobs that watch the disks and the background work.
+pub(crate) fn watch(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>) {
+    disks::watch(jobs, keys, serving);
+    jobs.start(
+        Job::new("overdue_work").first_after(WORK_INTERVAL),
+        (keys.clone(), serving.clone()),
+        |(keys, serving)| {
+            Box::pin(async {
+                alert_stalled_copies(keys, serving);
+                alert_overdue_work(keys, serving);
+                Ok(Next::After(WORK_INTERVAL))
+            })
+        },
+    );
 }
 
-async fn watch_work(keys: &Keys, serving: &Serving) -> ! {
-    loop {
-        sleep(WORK_INTERVAL).await;
-        alert_stalled_copies(keys, serving);
-        for kind in WorkKind::ALL {
-            let text = (serving.scheduler.overdue(kind) > kind.alert_after()).then(|| {
-                let minutes = kind.alert_after().as_secs() / 60;
-                format!(
-                    "a database or a tenant has waited more than {minutes} minutes for its {}",
-                    kind.name()
-                )
-            });
-            keys.alerts.set(AlertKind::WorkOverdue, kind.name(), text);
-        }
+fn alert_overdue_work(keys: &Keys, serving: &Serving) {
+    for kind in WorkKind::ALL {
+        let text = (serving.scheduler.overdue(kind) > kind.alert_after()).then(|| {
+            let minutes = kind.alert_after().as_secs() / 60;
+            format!("a database or a tenant has waited more than {minutes} minutes for its {}", kind.name())
+        });
+        keys.alerts.set(AlertKind::WorkOverdue, kind.name(), text);
     }
 }
 

@@ -8,7 +8,8 @@ use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::rotation::plan::members_text;
 use coffer_proto::internal::v1::HashDatabaseRequest;
-use coffer_replica::scheduler::{Rounds, Turn, WorkKind};
+use coffer_replica::jobs::{JobError, Jobs};
+use coffer_replica::scheduler::{Rounds, Turn, Work, WorkKind};
 use coffer_replica::state_hash::hash_database;
 use coffer_replica::{PeerCall, Serving};
 use futures::future::join_all;
@@ -31,25 +32,44 @@ const FIRST_DELAY: Duration = Duration::from_secs(600);
 /// How often the leader checks which databases are due for a comparison.
 const LIST_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Compares about one database in each `interval`, and more if there are many, until it is dropped.
-pub(crate) async fn compare(keys: &Keys, serving: &Arc<Serving>, interval: Duration) -> ! {
-    if interval.is_zero() {
-        std::future::pending().await
+/// Starts the leader's job that compares about one database in each `interval`, and more if there are many. Zero turns comparisons off.
+pub(crate) fn compare(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>, interval: Duration) {
+    if !interval.is_zero() {
+        let work =
+            Comparisons { keys: keys.clone(), serving: serving.clone(), interval, rounds: Rounds::begin() };
+        serving.scheduler.start(jobs, WorkKind::Comparison, work);
     }
-    let databases = serving.engine.databases();
-    let rounds = Rounds::begin();
-    let list = || async {
-        sleep(interval.min(LIST_INTERVAL)).await;
-        let ids = databases.ids();
-        rounds.due(interval.saturating_mul(ids.len().clamp(1, MAX_ROUND_INTERVALS) as u32), ids)
-    };
-    let work = |id: DatabaseId, ()| async move {
-        compare_one(keys, serving, id).await;
-        Turn::Done
-    };
-    // A new leader has more urgent work.
-    sleep(interval.min(FIRST_DELAY)).await;
-    serving.scheduler.run(WorkKind::Comparison, list, work).await
+}
+
+struct Comparisons {
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
+    interval: Duration,
+    rounds: Rounds,
+}
+
+impl Work for Comparisons {
+    type Target = DatabaseId;
+    type Rest = ();
+
+    fn interval(&self) -> Duration {
+        self.interval.min(LIST_INTERVAL)
+    }
+
+    /// A new leader has more urgent work.
+    fn first_delay(&self) -> Duration {
+        self.interval.min(FIRST_DELAY) + self.interval()
+    }
+
+    async fn list(&self) -> Result<Vec<DatabaseId>, JobError> {
+        let ids = self.serving.engine.databases().ids();
+        Ok(self.rounds.due(self.interval.saturating_mul(ids.len().clamp(1, MAX_ROUND_INTERVALS) as u32), ids))
+    }
+
+    async fn take_turn(&self, id: DatabaseId, (): ()) -> Result<Turn<()>, JobError> {
+        compare_one(&self.keys, &self.serving, id).await;
+        Ok(Turn::Done)
+    }
 }
 
 async fn compare_one(keys: &Keys, serving: &Arc<Serving>, id: DatabaseId) {

@@ -4,12 +4,14 @@
 //! pass in.
 //!
 //! Invariants:
-//! - Every reason to end is returned as a value to this module: except for panics, nothing else ends the process.
+//! - Every reason to end is returned as a value to this module: except for panics and the `kill_switch`, nothing else ends the process.
 //! - The first failure of the log, of a database or of Raft ends the member, so a member never continues with a part of its storage.
 //! - Each step of a shutdown has a deadline. The process then ends, whatever still hangs.
 //! - The customer key is monitored from the moment that the key has unsealed the member, in every state.
 
 mod host;
+mod jobs;
+mod kill_switch;
 mod serve;
 mod start;
 

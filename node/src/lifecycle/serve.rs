@@ -1,25 +1,21 @@
-//! Runs the background work of a serving member, and shuts the member down in order.
+//! Lets a member serve until there is a reason to end, and then shuts the member down in order.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use coffer_commands::monitor;
-use coffer_keys::{audit, inventory, rotation, settings};
-use coffer_proto::help::HelpCode;
+use coffer_keys::audit;
 use coffer_replica::help::hint;
-use coffer_replica::{Expulsion, HandOverError, Ineligible, MemberState, hand_over, raft_failed};
-use tokio::task::JoinSet;
+use coffer_replica::{Expulsion, HandOverError, MemberState, hand_over_to_best, raft_failed};
+use futures::future::OptionFuture;
 use tokio::time::{Instant, timeout_at};
 
 use super::start::StartedMember;
-use super::{AUDIT_CLOSE, Ended, StopRequest, drain, stop_requested};
-use crate::announce::{announce_stopping, report_leadership};
-use crate::boot::{Running, keep_marker};
-use crate::concerns::monitor_set;
+use super::{AUDIT_CLOSE, Ended, StopRequest, drain, jobs, stop_requested};
+use crate::announce::announce_stopping;
+use crate::boot::Running;
 use crate::exit::Exit;
 use crate::vitals::{self, ClockFile, NeedsRepair};
-use crate::{capacity, leader};
 
 /// How long a member whose access was revoked looks for a successor. An available one takes over within milliseconds;
 /// but usually the others are denied too, and the shutdown must not be delayed.
@@ -56,60 +52,44 @@ pub(super) async fn serve(
     stop: &mut StopRequest,
 ) -> Ended {
     // The rest of `started`, with the lock of the data directory, lives until this function returns.
-    let StartedMember { config, ref host, ref rotator, ref backups, mut server, .. } = started;
-    let Running { raft, engine, log, checkpointer, repair_failure } = running;
+    let StartedMember { config, ref host, ref rotator, ref backups, ref kill_switch, mut server, .. } =
+        started;
+    let Running { raft, engine, log, repair_failure } = running;
     let has_tried_repair = repair_failure.is_some();
     let keys = &rotator.keys;
     let member = &rotator.member;
-    let commands = &backups.commands;
+    let runner = member.runner();
     audit::serve(member, &keys.audit);
-    tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
-    let mut own_tasks = JoinSet::new();
-    if let Ok(serving) = member.serving() {
-        let clock_file = ClockFile::in_dir(&config.storage.data_dir);
-        own_tasks.spawn(vitals::watch(keys.clone(), serving, clock_file, repair_failure));
-    }
+    let needs_repair = member.serving().ok().map(|serving| {
+        jobs::start_serving(rotator, backups, &serving, config);
+        vitals::start(keys.clone(), serving, ClockFile::in_dir(&config.storage.data_dir), repair_failure)
+    });
     let end = tokio::select! {
-        never = keep_marker(member, &log, config) => match never {},
-        never = monitor_set(member, &config.cluster) => match never {},
-        never = report_leadership(&raft) => match never {},
-        never = capacity::watch(keys) => match never {},
-        never = rotation::complete_rotations(rotator) => match never {},
-        never = leader::lead(commands, rotator, backups, config) => match never {},
-        never = monitor::work(&commands.monitor) => match never {},
-        never = coffer_commands::tenants::end_work_of_locked(commands) => match never {},
-        never = coffer_keys::tenants::keep_healthy(keys, config.storage.scrub_policy()) => match never {},
-        never = coffer_backup::work(backups) => match never {},
         () = stop_requested(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,
-        Some(Ok(NeedsRepair)) = own_tasks.join_next() => End::Repair,
+        Some(NeedsRepair) = OptionFuture::from(needs_repair) => End::Repair,
         expulsion = member.expelled() => End::Expelled(expulsion),
         reason = revocation => End::Revoked(reason),
-        reason = coffer_keys::tenants::supervise(keys, config.health.policy()) => End::KeyLingers(reason),
+        reason = kill_switch.watch_tenant_locks(keys.clone()) => End::KeyLingers(reason),
         reason = log_failed(log.failed()) => End::Failed(format!("the Raft log: {reason}")),
         reason = raft_failed(&raft) => End::Failed(format!("Raft: {reason}")),
         ended = &mut server => End::Failed(format!("the server ended: {ended:?}")),
     };
-    own_tasks.abort_all();
+    runner.serving().stop();
     let exit = match &end {
         End::Asked | End::Restart => Exit::Stopped,
         End::Repair => Exit::Storage,
+        End::Expelled(removal @ Expulsion::Removed { .. }) => {
+            tracing::warn!(reason = %removal, help = hint(Some(removal.help_code())), "this member shuts down");
+            Exit::of_expulsion(removal)
+        }
         End::Expelled(expulsion) => {
             tracing::error!(reason = %expulsion, help = hint(Some(expulsion.help_code())), "this member shuts down");
             Exit::of_expulsion(expulsion)
         }
-        End::KeyLingers(reason) => {
-            tracing::error!(%reason, help = hint(Some(HelpCode::TenantStuck)), "this member restarts");
-            // The restart closes nothing first: whatever holds the key, such as a disk that hangs, would hold up the closing too.
-            let error = host.process.restart();
-            tracing::error!(%error, "can't restart this program: restart it manually");
-            Exit::Storage
-        }
-        End::Revoked(reason) => {
-            tracing::error!(%reason, help = hint(Exit::Revoked.help_code()), "this member shuts down");
-            inventory::report(keys);
-            Exit::Revoked
-        }
+        // The kill switch has logged these two reasons.
+        End::KeyLingers(_) => Exit::Storage,
+        End::Revoked(_) => Exit::Revoked,
         End::Failed(reason) => {
             tracing::error!(%reason, help = hint(Exit::Storage.help_code()), "this member shuts down");
             Exit::Storage
@@ -140,6 +120,7 @@ pub(super) async fn serve(
         // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.
         keys.enter(MemberState::Stopping, reason);
         member.drain();
+        runner.storage().stop();
         drain(server, Instant::now() + FAILED_DRAIN).await;
         keys.audit.close(AUDIT_CLOSE).await;
         return Ended { restart, ..Ended::now(exit, config) };
@@ -154,7 +135,7 @@ pub(super) async fn serve(
     // Other members may be shutting down too. A stopping member starts no election, and is not chosen as the successor.
     raft.runtime_config().elect(false);
     announce_stopping(member, &log).await;
-    match hand_over(&raft, None, &Ineligible::known(&engine, &log), handover).await {
+    match hand_over_to_best(member, &raft, &engine, &log, handover).await {
         Ok(leader) => tracing::info!(leader, "transferred leadership"),
         Err(HandOverError::NotLeader(_)) => {}
         Err(HandOverError::AllStopping) => {
@@ -170,7 +151,9 @@ pub(super) async fn serve(
     // This deadline covers the closing below, and the blocking tasks that the runtime waits for afterwards.
     let closed = Instant::now() + config.stop.close_timeout.0;
     let close = async {
-        checkpointer.stop().await;
+        // Jobs use the databases and the log, so all jobs must end before the storage closes.
+        runner.storage().stop();
+        tokio::join!(runner.process().ended(), runner.serving().ended(), runner.storage().ended());
         if exit == Exit::Stopped {
             // The last checkpoint gets half of the time, and closing the rest. A member whose key was revoked skips the checkpoint.
             let until = (Instant::now() + config.stop.close_timeout.0 / 2).into_std();

@@ -9,14 +9,14 @@ use coffer_commands::Context;
 use coffer_commands::monitor::MonitorOptions;
 use coffer_front::server;
 use coffer_keys::alerts::AlertKind;
-use coffer_keys::cmk::{KeyAccess, Unsealing};
+use coffer_keys::cmk::KeyAccess;
 use coffer_keys::rotation::Rotator;
-use coffer_keys::{Keys, audit, cmk, inventory};
-use coffer_replica::help::hint;
+use coffer_keys::{Keys, audit, inventory};
 use coffer_replica::{Member, MemberIdentity, MemberState};
 use coffer_storage::StorageOptions;
 use tokio::time::Instant;
 
+use super::kill_switch::KillSwitch;
 use super::serve::serve;
 use super::{AUDIT_CLOSE, Ended, Host, Server, StopRequest, drain, log_failed_start, stop_requested};
 use crate::boot::{BootError, DataDir, IdentityFile, Opened, Origin, Ports};
@@ -35,6 +35,7 @@ pub(crate) struct StartedMember<'a> {
     /// The member's work on backups, which also leads to the context of its commands.
     pub(crate) backups: Arc<Backups>,
     pub(super) server: Server,
+    pub(super) kill_switch: KillSwitch,
     data_dir: DataDir,
     identity_file: IdentityFile,
     /// Whether an earlier start has used the data directory, which must then have a keystore.
@@ -90,7 +91,9 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
         );
     }
     // Step 7.
-    let access = KeyAccess::new(&config.encryption, identity.member_id)?;
+    let kill_switch =
+        KillSwitch::new(host.process.clone()).map_err(|error| BootError::Internal(error.to_string()))?;
+    let access = KeyAccess::monitored(&config.encryption, identity.member_id, Some(kill_switch.runtimes()))?;
     access.open_files(&config.storage.keyring_dir(), config.health.key_store());
     let member =
         Member::with_clock(identity, config.member_limits(), host.clock.clone(), host.pause_points.clone());
@@ -112,23 +115,45 @@ pub(crate) async fn start(config: &Config, host: Host) -> Result<StartedMember<'
     member.set_configured(config.cluster.addresses());
     member.set_routes(config.cluster.routes());
     if let (Some(listener), Some(handle)) = (ports.metrics, metrics::start()) {
+        metrics::keep_up(member.runner().process(), handle.clone());
         tokio::spawn(metrics::serve(keys.clone(), listener, handle));
     }
     // The audit log opens before calls are answered and before the keystore is touched, so that no event is missing.
     audit::begin(&keys.audit, &keys.access, data_dir.audit_dir()).await;
-    tokio::spawn(inventory::watch(keys.clone(), config.storage.data_dir.clone(), config.health.interval.0));
-    tokio::spawn(coffer_access::watch(commands.access.clone(), reloads));
-    tokio::spawn(coffer_access::verify_peers(commands.access.clone()));
+    super::jobs::start_alerts(&keys);
+    inventory::watch(&keys, config.storage.data_dir.clone(), config.health.interval.0);
+    coffer_access::watch(&commands.access, reloads);
+    coffer_access::verify_peers(&commands.access);
     let connections = possible_connections(config.listen.max_connections);
     let server =
         server::spawn(commands.clone(), rotator.clone(), backups.clone(), ports.services, connections)
             .map_err(BootError::Internal)?;
-    Ok(StartedMember { config, host, rotator, backups, server, data_dir, identity_file, is_known })
+    Ok(StartedMember {
+        config,
+        host,
+        rotator,
+        backups,
+        server,
+        kill_switch,
+        data_dir,
+        identity_file,
+        is_known,
+    })
 }
 
 impl StartedMember<'_> {
     /// Unseals and recovers the member, and serves until `stop` is requested, the customer key is revoked, or the member fails.
-    pub(crate) async fn run(self, mut stop: StopRequest) -> Ended {
+    pub(crate) async fn run(self, stop: StopRequest) -> Ended {
+        let member = self.rotator.member.clone();
+        let ended = self.boot_and_serve(stop).await;
+        match member.check_not_revoked() {
+            Ok(()) => ended,
+            // A revocation prevails over any other reason to end that has come before or beside the revocation.
+            Err(_) => Ended { exit: Exit::Revoked, restart: false, ..ended },
+        }
+    }
+
+    async fn boot_and_serve(self, mut stop: StopRequest) -> Ended {
         let config = self.config;
         let rotator = self.rotator.clone();
         let keys = &rotator.keys;
@@ -141,12 +166,14 @@ impl StartedMember<'_> {
             Ok(opened) => opened,
             Err(end) => return self.stop_early(end).await,
         };
+        // The monitor starts before the next use of the disk.
+        let mut revocation =
+            pin!(self.kill_switch.watch_set_key(rotator.clone(), unsealing, config.health.policy()));
         audit::listen(&keys.audit, &keyring).await;
         if !keyring.report().memory_locked {
             let text = "can't lock the keys into memory: they may be written to swap space";
             keys.alerts.raise(AlertKind::MemoryNotLocked, "", text);
         }
-        let mut revocation = pin!(wait_for_revocation(&rotator, unsealing, config));
         let options = StorageOptions {
             disk: self.host.disk.clone(),
             clock: rotator.member.clock(),
@@ -174,11 +201,7 @@ impl StartedMember<'_> {
         let restart = matches!(end, EarlyEnd::Failed(BootError::NeedsRepair(_)));
         let (exit, reason) = match end {
             EarlyEnd::Asked => (Exit::Stopped, "stopping on request".to_owned()),
-            EarlyEnd::Revoked(reason) => {
-                tracing::error!(%reason, help = hint(Exit::Revoked.help_code()), "this member shuts down");
-                inventory::report(keys);
-                (Exit::Revoked, reason)
-            }
+            EarlyEnd::Revoked(reason) => (Exit::Revoked, reason),
             EarlyEnd::Failed(error) => {
                 // The error is logged before the wait for running calls, which can take seconds.
                 log_failed_start(&error);
@@ -187,6 +210,7 @@ impl StartedMember<'_> {
         };
         keys.enter(MemberState::Stopping, reason);
         keys.member.drain();
+        keys.member.runner().storage().stop();
         drain(self.server, Instant::now() + self.config.stop.drain_timeout.0).await;
         keys.audit.close(AUDIT_CLOSE).await;
         Ended { restart, ..Ended::now(exit, self.config) }
@@ -198,17 +222,6 @@ enum EarlyEnd {
     Asked,
     Revoked(String),
     Failed(BootError),
-}
-
-/// Monitors the customer key, and returns the reason when access to the key was revoked. Never returns while encryption is off.
-async fn wait_for_revocation(rotator: &Arc<Rotator>, unsealed: Option<Unsealing>, config: &Config) -> String {
-    match unsealed {
-        Some(unsealed) => tokio::select! {
-            reason = cmk::watch(rotator.keys.clone(), unsealed, config.health.policy()) => reason,
-            () = rotator.is_off() => std::future::pending().await,
-        },
-        None => std::future::pending().await,
-    }
 }
 
 #[cfg(test)]

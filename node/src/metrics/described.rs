@@ -8,6 +8,7 @@ use coffer_front::grpc::{FORWARDED_CALLS, REQUEST_SECONDS, REQUESTS};
 use coffer_keys::alerts::ALERTS_RAISED;
 use coffer_keys::cmk::KMS_PROBES;
 use coffer_keys::tenants::{SCRUBBED_BYTES, TENANT_PROBES, TENANT_REPAIRS};
+use coffer_replica::jobs::JOB_FAILURES;
 use coffer_replica::transport::{SNAPSHOTS_RECEIVED, SNAPSHOTS_SENT};
 use coffer_replica::{QUEUE_REFUSED, VALIDATION_WARNINGS, WRITE_PAUSES};
 use coffer_storage::APPLY_STALLS;
@@ -15,10 +16,10 @@ use coffer_storage::write_stages::{
     LOG_APPENDED_BYTES, LOG_APPENDED_ENTRIES, LOG_SYNC_ENTRIES, WRITE_STAGE_SECONDS,
 };
 
-use super::{CHECKPOINTS, DISK_SYNCS, DISK_WRITTEN_BYTES};
+use super::{CHECKPOINTS, DISK_SYNCS, DISK_WRITTEN_BYTES, LOG_LINES_DROPPED};
 
 /// Every counter and what it says.
-pub(super) const COUNTERS: [(&str, &str); 25] = [
+pub(super) const COUNTERS: [(&str, &str); 27] = [
     (SLOW_OPERATIONS, "Operations that took at least log.slow_operation"),
     (REQUESTS, "Calls that were answered, by method and outcome"),
     (FORWARDED_CALLS, "Calls that this member has tried to forward to the leader, by outcome"),
@@ -34,6 +35,8 @@ pub(super) const COUNTERS: [(&str, &str); 25] = [
     (TENANT_REPAIRS, "Attempts to repair a tenant's database from other members, by outcome"),
     (SCRUBBED_BYTES, "Bytes of tenants' files that the scrub has read"),
     (ALERTS_RAISED, "Alerts that were raised on this member, by kind"),
+    (LOG_LINES_DROPPED, "Lines of the log that were dropped, because standard error did not take them"),
+    (JOB_FAILURES, "Failed steps of background jobs, by job"),
     (CHECKPOINTS, "Checkpoints of the databases"),
     ("coffer_database_openings_total", "Openings of closed databases"),
     (SNAPSHOTS_SENT, "Snapshots sent to lagging members, by outcome"),

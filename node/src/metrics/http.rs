@@ -26,15 +26,8 @@ const MAX_AGE: Duration = Duration::from_secs(60);
 /// How long the head of a request may take.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves `listener` until it is dropped, and maintains the histograms.
+/// Serves `listener` until it is dropped.
 pub(crate) async fn serve(keys: Arc<Keys>, listener: TcpListener, handle: PrometheusHandle) {
-    tokio::select! {
-        () = answer_all(keys, listener, handle.clone()) => {}
-        () = crate::metrics::keep_up(&handle) => {}
-    }
-}
-
-async fn answer_all(keys: Arc<Keys>, listener: TcpListener, handle: PrometheusHandle) {
     let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(place) = places.clone().acquire_owned().await else { return };

@@ -13,6 +13,7 @@ mod tests;
 use std::time::Duration;
 
 use coffer_keys::Keys;
+use coffer_replica::jobs::{Job, Jobs, Next};
 use described::{COUNTERS, HISTOGRAMS};
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
@@ -27,6 +28,9 @@ const DISK_SYNCS: &str = "coffer_disk_syncs_total";
 
 /// Bytes written to files.
 const DISK_WRITTEN_BYTES: &str = "coffer_disk_written_bytes_total";
+
+/// Lines of the log that standard error did not take.
+const LOG_LINES_DROPPED: &str = "coffer_log_lines_dropped_total";
 
 /// How often recorded values are added to the histograms. Until then they use memory, so this must happen whether or
 /// not the page is read. The exporter's own interval.
@@ -66,12 +70,14 @@ pub(crate) fn recorder() -> Option<PrometheusRecorder> {
     Some(builder.build_recorder())
 }
 
-/// Adds recorded values to the histograms, forever.
-async fn keep_up(handle: &PrometheusHandle) {
-    loop {
-        tokio::time::sleep(UPKEEP_INTERVAL).await;
-        handle.run_upkeep();
-    }
+/// Starts the job that adds recorded values to the histograms.
+pub(crate) fn keep_up(jobs: &Jobs, handle: PrometheusHandle) {
+    jobs.start(Job::new("histograms"), handle, |handle| {
+        Box::pin(async {
+            handle.run_upkeep();
+            Ok(Next::After(UPKEEP_INTERVAL))
+        })
+    });
 }
 
 /// The page for Prometheus, with the member's current state.

@@ -9,16 +9,16 @@ use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{RegionStatus, VERDICTS, since, until};
 use coffer_proto::v1::RaftRole;
 use coffer_replica::scheduler::WorkKind;
-use coffer_replica::{MemberState, Serving};
+use coffer_replica::{MemberState, Serving, jobs};
 use coffer_storage::raft::LogId;
 use coffer_storage::{APPLY_STALLS, CopyProgress, Features};
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 
-use super::{DISK_SYNCS, DISK_WRITTEN_BYTES};
+use super::{DISK_SYNCS, DISK_WRITTEN_BYTES, LOG_LINES_DROPPED};
 
 /// Every gauge and what it says.
-pub(super) const GAUGES: [(&str, &str); 45] = [
+pub(super) const GAUGES: [(&str, &str); 46] = [
     ("coffer_build_info", "Always 1; the version is a label"),
     ("coffer_release_in_force", "1 for the release by whose rules the replica set works, 0 for the others"),
     ("coffer_uptime_seconds", "Seconds since the process started"),
@@ -36,6 +36,7 @@ pub(super) const GAUGES: [(&str, &str); 45] = [
     ),
     ("coffer_copy_total_bytes", "The size of all its files, or 0 if the member gets no copy; label member"),
     ("coffer_copy_seconds_left", "The time that the rest of the copy takes, or 0 if unknown; label member"),
+    ("coffer_jobs", "Background jobs, by state"),
     ("coffer_warnings", "Current warnings"),
     ("coffer_alerts", "Open alerts on this member, by kind and severity"),
     ("coffer_encryption_enabled", "1 if encryption is on"),
@@ -114,6 +115,7 @@ pub(super) fn take(keys: &Keys) {
     let member = &keys.member;
     gauge!("coffer_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     gauge!("coffer_uptime_seconds").set(member.uptime().as_secs_f64());
+    counter!(LOG_LINES_DROPPED).absolute(crate::logging::dropped_lines());
     let state = member.state();
     for each in MemberState::ALL {
         gauge!("coffer_member_state", "state" => each.name()).set(flag(each == state));
@@ -125,6 +127,11 @@ pub(super) fn take(keys: &Keys) {
     gauge!("coffer_request_memory_bytes").set(number(usage.bytes as u64));
     gauge!("coffer_request_memory_limit_bytes").set(number(memory.limit() as u64));
     gauge!("coffer_request_memory_waiting").set(number(usage.waiting as u64));
+    let reports = member.runner().reports();
+    for state in jobs::State::ALL {
+        let count = reports.iter().filter(|report| report.state() == state).count();
+        gauge!("coffer_jobs", "state" => state.name()).set(number(count as u64));
+    }
     take_alerts(keys);
     take_kms(keys);
     if let Some(log) = member.log() {

@@ -13,6 +13,7 @@ mod flow;
 mod forwarding;
 mod foundings;
 mod held_release;
+mod jobs;
 mod key_work;
 mod leadership;
 mod member;

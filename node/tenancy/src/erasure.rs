@@ -10,10 +10,11 @@ use coffer_keys::tenants::{drop_databases, mark_removed, policy, require_encrypt
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{EraseTenantRequest, TenantErasure};
 use coffer_proto::{MANAGED_KEY, message};
+use coffer_replica::jobs::{Failures, Step};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
-use crate::{next_round, note_failure};
+use crate::{NEXT_ROUND, managed_records};
 
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 const DEFAULT_WAIT_SECONDS: u64 = 7 * DAY_SECONDS;
@@ -92,17 +93,16 @@ pub async fn cancel_erasure(
     Ok(())
 }
 
-/// Does the steps of all erasures that are due. Never returns.
-pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    loop {
-        let records = next_round(serving).await;
-        // Create the receipt signing key early, so that a tenant can save the public key long before an
-        // erasure.
-        drop(policy::ensure_receipt_key(serving).await);
-        for (tenant, _) in records.with_history().filter(|(tenant, _)| tenant.erasure.is_some()) {
-            note_failure(tenant, Box::pin(advance(backups, serving, tenant)).await);
-        }
+/// Does the next step of all erasures that are due.
+pub(crate) async fn step(backups: &Arc<Backups>, serving: &Serving) -> Step {
+    let Some(records) = managed_records(serving)? else { return Ok(NEXT_ROUND) };
+    let mut failures = Failures::default();
+    // Create the receipt signing key early, so that a tenant can save the public key long before an erasure.
+    failures.note(policy::ensure_receipt_key(serving).await);
+    for (tenant, _) in records.with_history().filter(|(tenant, _)| tenant.erasure.is_some()) {
+        failures.note_tenant(&tenant.name, Box::pin(advance(backups, serving, tenant)).await);
     }
+    failures.then(NEXT_ROUND)
 }
 
 /// Does the next step of the erasure of `tenant`, if one is due.

@@ -17,7 +17,6 @@ mod confirm_time;
 mod describe;
 mod erasure;
 mod export;
-mod failures;
 mod names;
 mod places;
 mod receipt;
@@ -28,10 +27,9 @@ use std::time::Duration;
 
 use coffer_backup::Backups;
 use coffer_keys::tenants::store;
-use coffer_proto::internal::v1::TenantRecord;
-use coffer_replica::{Boxed, ServiceError, Serving};
+use coffer_replica::jobs::{Job, Jobs, Next};
+use coffer_replica::{ServiceError, Serving};
 use coffer_storage::{Feature, TenantRecords};
-use tokio::time::sleep;
 
 pub use crate::cleanup::{PastTenant, inherit_cleanup};
 pub use crate::confirm_time::confirm_time;
@@ -46,35 +44,39 @@ pub use crate::removal::remove;
 /// How often the leader looks at the tenants' records for work.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The leader's work for tenants, which runs until the future is dropped. The parts run side by side, so that a slow store delays no erasure on the members.
-pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Serving) -> Boxed<'a, !> {
-    Box::pin(async move {
-        tokio::select! {
-            never = erasure::run(backups, serving) => never,
-            never = cleanup::on_members(backups, serving) => never,
-            never = places::keep_ledger(backups, serving) => never,
-            never = cleanup::in_backups(backups, serving) => never,
-            never = names::forget_unneeded(backups, serving) => never,
-        }
-    })
+/// When the next step of each of the leader's jobs is due.
+const NEXT_ROUND: Next = Next::After(POLL_INTERVAL);
+
+/// Starts the leader's jobs for tenants. The jobs are separate, so that a slow store delays no erasure on the members.
+pub fn lead(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = |name: &str| {
+        Job::new(name)
+            .first_after(POLL_INTERVAL)
+            .retry_after(POLL_INTERVAL)
+            .stuck_after(Duration::from_hours(1))
+    };
+    let state = || (backups.clone(), serving.clone());
+    jobs.start(job("tenant_erasures"), state(), |(backups, serving)| {
+        Box::pin(erasure::step(backups, serving))
+    });
+    jobs.start(job("cleanup_on_members"), state(), |(backups, serving)| {
+        Box::pin(cleanup::on_members(backups, serving))
+    });
+    jobs.start(job("key_places"), state(), |(backups, serving)| {
+        Box::pin(places::keep_ledger(backups, serving))
+    });
+    jobs.start(job("former_tenants"), state(), |(backups, serving)| {
+        Box::pin(names::forget_unneeded(backups, serving))
+    });
+    jobs.start(
+        job("cleanup_in_backups"),
+        (state(), cleanup::Sweeps::default()),
+        |((backups, serving), sweeps)| Box::pin(cleanup::in_backups(backups, serving, sweeps)),
+    );
 }
 
-/// Pauses, and returns the tenants' records. Waits while the replica set has never had a tenant, or while a member runs release 0.2.0.
-async fn next_round(serving: &Serving) -> Arc<TenantRecords> {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        if let Ok(records) = store::read(serving)
-            && records.changed_at() != 0
-            && serving.features().has(Feature::TenantLifecycle)
-        {
-            return records;
-        }
-    }
-}
-
-/// Logs the failure of a `step` for `tenant`. The next round retries the step.
-fn note_failure<T>(tenant: &TenantRecord, step: Result<T, ServiceError>) {
-    if let Err(error) = step {
-        failures::note(&tenant.name, &error);
-    }
+/// The tenants' records; `None` while the replica set has never had a tenant, or while a member runs release 0.2.0.
+fn managed_records(serving: &Serving) -> Result<Option<Arc<TenantRecords>>, ServiceError> {
+    let records = store::read(serving)?;
+    Ok((records.changed_at() != 0 && serving.features().has(Feature::TenantLifecycle)).then_some(records))
 }

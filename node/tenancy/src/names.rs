@@ -12,10 +12,11 @@ use coffer_backup::ledger::{self, is_in_use};
 use coffer_keys::tenants::{NewTenant, store};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{CreateTenantRequest, Tenant};
+use coffer_replica::jobs::{Failures, Step};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 use coffer_storage::TenantRecords;
 
-use crate::{next_round, note_failure};
+use crate::{NEXT_ROUND, managed_records};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
@@ -119,23 +120,22 @@ fn check_releasable(tenant: &TenantRecord, now_ms: i64) -> Result<(), Refusal> {
 
 /// Deletes the records of removed tenants that no receipt, cleanup or backup needs any more. Also releases the names of a
 /// removed tenant that never had a key, because there is nothing to restore. Runs on the leader.
-pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> ! {
-    loop {
-        let records = next_round(serving).await;
-        for (tenant, revision) in records.with_history().filter(|(tenant, _)| tenant.removed_ms != 0) {
-            if tenant.released_ms == 0 && never_had_data(tenant) {
-                note_failure(
-                    tenant,
-                    release_record(backups, serving, tenant, &Deadline::after(store::RAFT_LIMIT)).await,
-                );
-            } else if serving.trusted_now_ms().is_some_and(|now_ms| is_expired(tenant, now_ms))
-                && !may_be_in_backups(serving, tenant)
-                && !may_be_in_former_place(backups, serving, tenant)
-            {
-                note_failure(tenant, store::delete(serving, &tenant.name, *revision).await);
-            }
+pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Step {
+    let Some(records) = managed_records(serving)? else { return Ok(NEXT_ROUND) };
+    let mut failures = Failures::default();
+    for (tenant, revision) in records.with_history().filter(|(tenant, _)| tenant.removed_ms != 0) {
+        if tenant.released_ms == 0 && never_had_data(tenant) {
+            let released =
+                release_record(backups, serving, tenant, &Deadline::after(store::RAFT_LIMIT)).await;
+            failures.note_tenant(&tenant.name, released);
+        } else if serving.trusted_now_ms().is_some_and(|now_ms| is_expired(tenant, now_ms))
+            && !may_be_in_backups(serving, tenant)
+            && !may_be_in_former_place(backups, serving, tenant)
+        {
+            failures.note_tenant(&tenant.name, store::delete(serving, &tenant.name, *revision).await);
         }
     }
+    failures.then(NEXT_ROUND)
 }
 
 fn never_had_data(tenant: &TenantRecord) -> bool {

@@ -7,12 +7,12 @@ use coffer_keys::tenants::{no_tenant, store};
 use coffer_proto::internal::v1::{PlaceRecord, TenantRecord};
 use coffer_proto::message;
 use coffer_proto::v1::{AttestKeyPlaceRequest, Attestation, KeyPlace, KeyPlaceKind};
+use coffer_replica::jobs::Step;
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
-use tokio::time::sleep;
 
+use crate::NEXT_ROUND;
 use crate::cleanup::machine::{pending_places, reviewed};
-use crate::{POLL_INTERVAL, failures};
 
 /// The limits on an attestation's name and statement, in bytes.
 const MAX_NAME_BYTES: usize = 128;
@@ -60,14 +60,10 @@ pub async fn attest(
     Ok(public_place(&place))
 }
 
-/// Stores each place soon after the replica set has left it, whether or not the replica set has tenants yet. Never returns.
-pub(crate) async fn keep_ledger(backups: &Backups, serving: &Serving) -> ! {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        if let Err(error) = ledger::update(backups, serving).await {
-            failures::note("*", &error.into());
-        }
-    }
+/// Stores the places that the replica set has left, whether or not the replica set has tenants yet.
+pub(crate) async fn keep_ledger(backups: &Backups, serving: &Serving) -> Step {
+    ledger::update(backups, serving).await?;
+    Ok(NEXT_ROUND)
 }
 
 /// The places that may have held keys of `tenant`, with what its last cleanup knows of each. The cleanup must be reviewed.

@@ -191,6 +191,8 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "check the disk that the alert names; another member leads meanwhile";
     DatabaseDamaged "CK0104" "database-damaged" "a member's copy of a database is damaged"
         "check the member's disk; the member fetches a healthy copy from another by itself";
+    JobFailing "CK0105" "job-failing" "a background job keeps failing or is stuck"
+        "run `coffer status --jobs`, and remove the cause of the job's last error";
 
     // Clocks.
     ClockDisagrees "CK0110" "clock-disagrees" "a member's clock disagrees with the replica set's time"
@@ -201,4 +203,6 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
     // Foundings.
     OtherFounding "CK0120" "other-founding" "two replica sets have the same id"
         "give the member that has stopped its real data directory back, or replace that member";
+    MemberRemoved "CK0121" "member-removed" "this member was removed from the replica set"
+        "take the member out of its supervisor, revoke its certificate, and wipe its disk";
 }}}

@@ -1,4 +1,4 @@
-//! The checkpoint task.
+//! Decides when to take checkpoints, to flush databases and to purge the log.
 //!
 //! A checkpoint is due when a restart would have to replay more than `max_replay_bytes` of log or entries older than
 //! some minutes, or to open more databases than may be open. Each can flush every written database, so with many of them
@@ -13,20 +13,13 @@ use std::{
 };
 
 use openraft::{Instant as _, async_runtime::WatchReceiver};
-use tokio::{sync::watch, task::JoinHandle, time::MissedTickBehavior};
 
-use super::upkeep;
 use crate::{
     LogStore, Room,
     engine::Engine,
     error::StorageError,
-    rotation::KeyMaintenance,
     state_machine::{Raft, purge},
 };
-
-/// How often sizes are checked. At a gigabit of writes per second, 32 MB of log are written in a quarter of this:
-/// accurate enough for the limits.
-const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Maximum age of entries that a restart replays.
 const MAX_AGE: Duration = Duration::from_secs(300);
@@ -66,26 +59,13 @@ pub struct Checkpointer {
     counted: Option<(u64, usize)>,
 }
 
-/// Stops the tasks.
-pub struct CheckpointerHandle {
-    stop: watch::Sender<bool>,
-    tasks: Vec<JoinHandle<()>>,
-}
-
 impl Checkpointer {
-    /// Starts this task, the one for keys, and those that close databases, compact them and divide the caches.
-    pub fn spawn(engine: Arc<Engine>, log: LogStore, raft: Raft) -> CheckpointerHandle {
-        let (stop, stopped) = watch::channel(false);
-        engine.databases().space().measure();
-        // First, because it aborts the compactions that the others wait for.
-        let mut tasks =
-            vec![KeyMaintenance::spawn(engine.clone(), log.clone(), raft.clone(), stopped.clone())];
-        tasks.extend(upkeep::spawn(&engine, &stopped));
-        tasks.push(tokio::spawn(Self::new(engine, log, raft).run(stopped)));
-        CheckpointerHandle { stop, tasks }
-    }
+    /// How often [`Checkpointer::tick`] must be called. At a gigabit of writes per second, 32 MB of log are written in this time:
+    /// accurate enough for the limits.
+    pub const INTERVAL: Duration = Duration::from_millis(250);
 
-    fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
+    /// Creates the checkpointer of a member whose Raft runs.
+    pub fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
         let now = Instant::now();
         Self {
             engine,
@@ -100,28 +80,11 @@ impl Checkpointer {
         }
     }
 
-    async fn run(mut self, mut stopped: watch::Receiver<bool>) {
-        let mut ticks = tokio::time::interval(INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                _ = ticks.tick() => {}
-                // Also if the handle is dropped.
-                _ = stopped.wait_for(|stop| *stop) => return,
-            }
-            match self.tick().await {
-                Ok(()) => {}
-                // Raft has ended, as when the member stops.
-                Err(StorageError::Closed) => return,
-                Err(error) => {
-                    self.log.fail(&format!("checkpoint: {error}"));
-                    return;
-                }
-            }
-        }
-    }
-
-    async fn tick(&mut self) -> Result<(), StorageError> {
+    /// Takes a checkpoint, flushes databases or purges the log, as far as that is due.
+    ///
+    /// # Errors
+    /// `Closed` if Raft has ended. After any other error the member must stop.
+    pub async fn tick(&mut self) -> Result<(), StorageError> {
         let engine = self.engine.clone();
         let databases = engine.databases();
         if self.applied.0 != databases.published_index() {
@@ -248,17 +211,6 @@ impl Checkpointer {
         tokio::task::spawn_blocking(move || work(&engine))
             .await
             .map_err(|error| StorageError::io("checkpoint", std::io::Error::other(error)))?
-    }
-}
-
-impl CheckpointerHandle {
-    /// Stops the tasks, after a checkpoint in progress; a rewrite under a new key is aborted.
-    pub async fn stop(self) {
-        self.stop.send_replace(true);
-        for task in self.tasks {
-            // A task that panicked has ended too.
-            drop(task.await);
-        }
     }
 }
 

@@ -3,4 +3,5 @@
 mod checkpointer;
 mod upkeep;
 
-pub use checkpointer::{Checkpointer, CheckpointerHandle};
+pub use checkpointer::Checkpointer;
+pub use upkeep::Upkeep;

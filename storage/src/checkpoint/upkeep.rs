@@ -1,4 +1,4 @@
-//! The tasks that keep a member's databases within its memory and its disk. Each has a thread of its own when it works, because
+//! The chores that keep a member's databases within its memory and its disk. Each needs a thread of its own when it works, because
 //! a compaction or a checkpoint can take minutes, and memory must be freed meanwhile.
 
 use std::{
@@ -10,7 +10,6 @@ use std::{
 };
 
 use coffer_keyring::DatabaseId;
-use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use crate::{OPEN_DATABASE_BYTES, engine::Engine, error::StorageError};
 
@@ -31,8 +30,33 @@ const CLOSED_AT_ONCE: usize = 16;
 /// The memory of so many open databases is part of what every member needs. Further ones take theirs from the requests' budget.
 const INCLUDED_DATABASES: usize = 64;
 
-/// Starts the tasks. They end when `stopped` changes, or its sender is dropped.
-pub(super) fn spawn(engine: &Arc<Engine>, stopped: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
+/// One recurring chore.
+pub struct Upkeep {
+    /// The name of the background job that does the chore.
+    pub name: &'static str,
+    interval: Interval,
+    work: Work,
+}
+
+impl Upkeep {
+    /// All chores of `engine`. Also measures the disk, so that its free space is known before the first chore runs.
+    pub fn all(engine: &Engine) -> [Self; 6] {
+        engine.databases().space().measure();
+        chores(engine).map(|(name, interval, work)| Self { name, interval, work })
+    }
+
+    /// The pause before the next run.
+    pub fn interval(&self, engine: &Engine) -> Duration {
+        (self.interval)(engine.databases().opener().open_count())
+    }
+
+    /// Does the chore once. A failure that the member can't survive fails the log. Blocks.
+    pub fn run(&mut self, engine: &Engine) {
+        (self.work)(engine);
+    }
+}
+
+fn chores(engine: &Engine) -> [(&'static str, Interval, Work); 6] {
     let analyzer_bytes = Arc::new(AtomicUsize::new(0));
     let mut closer =
         Closer { looked: Instant::now(), idle: Vec::new(), analyzer_bytes: analyzer_bytes.clone() };
@@ -55,16 +79,22 @@ pub(super) fn spawn(engine: &Arc<Engine>, stopped: &watch::Receiver<bool>) -> Ve
             engine.databases().log().fail(&format!("close a database: {error}"));
         }
     };
-    let works: [(Interval, Work); 6] = [
-        (|open| stretched(RECLAIM_INTERVAL, open), Box::new(|engine| engine.databases().reclaim_space())),
-        (|open| stretched(INTERVAL, open), Box::new(|engine| engine.databases().opener().caches.balance())),
-        (|_| INTERVAL, Box::new(|engine| engine.databases().compact_dead_keys())),
-        (|open| stretched(INTERVAL, open), Box::new(measure_analyzers)),
-        (|_| INTERVAL, Box::new(measure)),
-        (|_| INTERVAL, Box::new(close)),
-    ];
-    let spawn = |(interval, work)| tokio::spawn(repeat(engine.clone(), stopped.clone(), interval, work));
-    works.into_iter().map(spawn).collect()
+    [
+        (
+            "reclaim_space",
+            |open| stretched(RECLAIM_INTERVAL, open),
+            Box::new(|engine| engine.databases().reclaim_space()),
+        ),
+        (
+            "balance_caches",
+            |open| stretched(INTERVAL, open),
+            Box::new(|engine| engine.databases().opener().caches.balance()),
+        ),
+        ("compact_dead_keys", |_| INTERVAL, Box::new(|engine| engine.databases().compact_dead_keys())),
+        ("measure_analyzers", |open| stretched(INTERVAL, open), Box::new(measure_analyzers)),
+        ("measure_space", |_| INTERVAL, Box::new(measure)),
+        ("close_databases", |_| INTERVAL, Box::new(close)),
+    ]
 }
 
 /// The pause between two runs, by the number of open databases.
@@ -75,21 +105,6 @@ type Work = Box<dyn FnMut(&Engine) + Send>;
 /// The interval of work that looks at every open database. It grows with their number, so that the work's cost doesn't.
 fn stretched(interval: Duration, open: usize) -> Duration {
     interval * (open / DATABASES_PER_INTERVAL).max(1) as u32
-}
-
-async fn repeat(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>, interval: Interval, mut work: Work) {
-    while timeout(interval(engine.databases().opener().open_count()), stopped.changed()).await.is_err() {
-        let engine = engine.clone();
-        let done = tokio::task::spawn_blocking(move || {
-            work(&engine);
-            work
-        });
-        match done.await {
-            Ok(returned) => work = returned,
-            // The runtime is shutting down.
-            Err(_) => return,
-        }
-    }
 }
 
 /// Closes the databases that are idle, and those beyond the limit.

@@ -1,13 +1,9 @@
-//! The background task for keys: shreds drops, and rewrites the log and databases under new keys.
+//! The background work for keys: shreds drops, and rewrites the log and databases under new keys.
 
 use std::{sync::Arc, time::Duration};
 
 use openraft::async_runtime::WatchReceiver;
-use tokio::{
-    sync::watch,
-    task::JoinHandle,
-    time::{Instant, MissedTickBehavior},
-};
+use tokio::time::Instant;
 
 use crate::{
     LogStore,
@@ -16,9 +12,6 @@ use crate::{
     snapshot::{remove_overtaken_copy, reseal_copy},
     state_machine::{Raft, purge},
 };
-
-/// The polling interval; whoever drops a database sees the result in the next status.
-const INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a lagging member can delay the purge of a dropped database's entries. After that, it gets a snapshot. A member that
 /// already receives one delays the purge until it has made no progress for this long, or it might never catch up.
@@ -29,10 +22,7 @@ const TIMEOUT: Duration = Duration::from_mins(10);
 /// How long openraft has for a purge before it is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
 
-/// Timeout for a step in progress during a shutdown: a flush of the databases' memory.
-const STOP: Duration = Duration::from_secs(2);
-
-/// The background task for keys: shreds drops, and rewrites the log and databases under new keys.
+/// The background work for keys: shreds drops, and rewrites the log and databases under new keys.
 pub struct KeyMaintenance {
     engine: Arc<Engine>,
     log: LogStore,
@@ -55,68 +45,40 @@ struct Shredding {
 }
 
 impl KeyMaintenance {
-    /// Starts the task; it ends when `stopped` becomes true or its sender is dropped.
-    pub fn spawn(
-        engine: Arc<Engine>,
-        log: LogStore,
-        raft: Raft,
-        stopped: watch::Receiver<bool>,
-    ) -> JoinHandle<()> {
-        Self::spawn_with(engine, log, raft, stopped, TIMEOUT)
+    /// How often [`KeyMaintenance::tick`] must be called, so that whoever drops a database sees the result in the next status.
+    pub const INTERVAL: Duration = Duration::from_millis(250);
+
+    /// Creates the key maintenance of a member whose Raft runs.
+    pub fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
+        Self { engine, log, raft, timeout: TIMEOUT, drop: None, rewrite: None, applied: 0 }
     }
 
-    /// As [`Self::spawn`], with another timeout.
-    pub(crate) fn spawn_with(
-        engine: Arc<Engine>,
-        log: LogStore,
-        raft: Raft,
-        stopped: watch::Receiver<bool>,
-        timeout: Duration,
-    ) -> JoinHandle<()> {
-        let maintenance = Self { engine, log, raft, timeout, drop: None, rewrite: None, applied: 0 };
-        tokio::spawn(maintenance.run(stopped))
+    /// Replaces the time for which a lagging member can delay a purge.
+    #[cfg(test)]
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
-    async fn run(mut self, mut stopped: watch::Receiver<bool>) {
+    /// Aborts the running rewrites and compactions of `engine`, and prevents new ones, so that they don't delay a shutdown. Blocks.
+    pub fn abort_rewrites(engine: &Engine) {
+        engine.databases().end_rewrites();
+    }
+
+    /// Does the work that is due.
+    ///
+    /// # Errors
+    /// `Closed` if the member is stopping. After any other error the member must stop.
+    pub async fn tick(&mut self) -> Result<(), StorageError> {
         let engine = self.engine.clone();
-        let work = async {
-            let mut ticks = tokio::time::interval(INTERVAL);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                ticks.tick().await;
-                match self.tick().await {
-                    Ok(()) => {}
-                    // Failures during a shutdown are expected.
-                    Err(_)
-                        if self.engine.databases().is_closed() || self.engine.databases().is_stopping() =>
-                    {
-                        return;
-                    }
-                    Err(StorageError::Closed) => return,
-                    Err(error) => {
-                        self.log.fail(&format!("key maintenance: {error}"));
-                        return;
-                    }
-                }
-            }
-        };
-        tokio::pin!(work);
-        tokio::select! {
-            () = &mut work => return,
-            // Also if the handle is dropped.
-            _ = stopped.wait_for(|stop| *stop) => {}
-        }
-        // A running rewrite ends soon, and no new one starts.
-        let ending = tokio::task::spawn_blocking(move || engine.databases().end_rewrites());
-        drop(ending.await);
-        // Waiting for Raft is cancelled, but not waiting for a disk.
-        drop(tokio::time::timeout(STOP, work).await);
-    }
-
-    async fn tick(&mut self) -> Result<(), StorageError> {
-        if self.engine.databases().is_stopping() {
+        let is_stopping = || engine.databases().is_closed() || engine.databases().is_stopping();
+        if is_stopping() {
             return Err(StorageError::Closed);
         }
+        // Failures during a shutdown are expected.
+        self.work().await.map_err(|error| if is_stopping() { StorageError::Closed } else { error })
+    }
+
+    async fn work(&mut self) -> Result<(), StorageError> {
         self.follow_members().await?;
         self.purge_drops().await?;
         self.rewrite_log().await?;

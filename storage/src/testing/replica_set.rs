@@ -52,6 +52,32 @@ pub struct ReplicaSet {
     maintenance: BTreeMap<u64, (watch::Sender<bool>, JoinHandle<()>)>,
 }
 
+/// Runs the key maintenance of one member, as the member's runner of jobs would, until the sender of `stopped` is dropped.
+async fn maintain_keys(
+    engine: Arc<crate::Engine>,
+    log: crate::LogStore,
+    raft: Raft,
+    mut stopped: watch::Receiver<bool>,
+    limit: Duration,
+) {
+    let mut maintenance = KeyMaintenance::new(engine.clone(), log.clone(), raft).with_timeout(limit);
+    let mut work = std::pin::pin!(async {
+        loop {
+            match maintenance.tick().await {
+                Ok(()) => tokio::time::sleep(KeyMaintenance::INTERVAL).await,
+                Err(crate::StorageError::Closed) => return,
+                Err(error) => return log.fail(&format!("key maintenance: {error}")),
+            }
+        }
+    });
+    tokio::select! {
+        () = &mut work => return,
+        _ = stopped.changed() => {}
+    }
+    tokio::task::spawn_blocking(move || KeyMaintenance::abort_rewrites(&engine)).await.unwrap();
+    drop(tokio::time::timeout(Duration::from_secs(2), work).await);
+}
+
 impl ReplicaSet {
     /// Starts three members.
     pub async fn start() -> Self {
@@ -104,7 +130,7 @@ impl ReplicaSet {
                 let (stop, stopped) = watch::channel(false);
                 let engine = node.engine.clone();
                 let log = node.log.clone();
-                (stop, KeyMaintenance::spawn_with(engine, log, raft.clone(), stopped, limit))
+                (stop, tokio::spawn(maintain_keys(engine, log, raft.clone(), stopped, limit)))
             });
         }
     }

@@ -131,6 +131,13 @@ impl Admin for Leader {
         not_here()
     }
 
+    async fn list_jobs(
+        &self,
+        _: Request<coffer_proto::v1::ListJobsRequest>,
+    ) -> Answer<coffer_proto::v1::ListJobsResponse> {
+        not_here()
+    }
+
     async fn finish_upgrade(
         &self,
         _: Request<coffer_proto::v1::FinishUpgradeRequest>,

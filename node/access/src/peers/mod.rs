@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{KnownKeys, Member, MemberState};
+use coffer_replica::jobs::{Failures, Job, JobError, Jobs, Next, Step, blocking};
+use coffer_replica::{KnownKeys, Member};
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub(crate) use challenges::Challenges;
 use challenges::{Cause, Failure};
@@ -32,28 +32,46 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// A peer that is unverified for longer is a warning.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Keeps this member and its peers acquainted, until it drains.
-pub async fn verify_peers(access: Arc<Access>) {
-    let member = access.member.clone();
-    member.draining().run_until_cancelled(follow(access)).await;
+/// Starts the jobs that keep this member and its peers acquainted, until the member drains.
+pub fn verify_peers(access: &Arc<Access>) {
+    let member = &access.member;
+    let mut wraps = access.keys.access.changes();
+    let job =
+        Job::new("peer_keys").wake_on(member.watch()).wake_on(member.trust().watch()).wake_on(wraps.clone());
+    wraps.mark_changed();
+    let follower = Follower { access: access.clone(), wraps, attended: BTreeMap::new() };
+    member.runner().process().start(job, follower, |follower| Box::pin(follower.step()));
 }
 
-async fn follow(access: Arc<Access>) {
-    let member = &access.member;
-    let trust = access.member.trust();
-    // The sender lives as long as the member.
-    drop(member.watch().wait_for(|condition| condition.state == MemberState::Serving).await);
-    let mut known = trust.watch();
-    let mut wraps = access.keys.access.changes();
-    let mut tasks = JoinSet::new();
-    let mut attended = BTreeMap::<(u64, String), AbortHandle>::new();
-    let has_tls = access.settings.tls.is_some();
-    wraps.mark_changed();
-    loop {
-        if wraps.has_changed().unwrap_or_default() {
-            wraps.mark_unchanged();
-            follow_master_key(member).await;
+/// The state of the job that follows this member's own key and the list of its peers.
+struct Follower {
+    access: Arc<Access>,
+    /// Changes when the master key may have been replaced.
+    wraps: watch::Receiver<u64>,
+    /// The job of each peer, by the peer's id and address.
+    attended: BTreeMap<(u64, String), Jobs>,
+}
+
+impl Follower {
+    async fn step(&mut self) -> Step {
+        let access = &self.access;
+        let member = &access.member;
+        let trust = member.trust();
+        let Ok(keyring) = member.serving().map(|serving| serving.keyring.clone()) else {
+            return Ok(Next::OnWake);
+        };
+        let has_tls = access.settings.tls.is_some();
+        let mut failures = Failures::default();
+        if self.wraps.has_changed().unwrap_or_default() {
+            self.wraps.mark_unchanged();
+            let trust = trust.clone();
+            let derived = blocking(move || trust.follow_master_key(&keyring).map_err(JobError::new)).await;
+            let what = "can't derive the key for peers, so the earlier key stays in use";
+            if failures.note(derived.map_err(|error| error.context(what))).is_none() {
+                self.wraps.mark_changed();
+            }
         }
+        let known = trust.watch();
         let peers = member.peers();
         if has_tls && is_member(member) && peers.keys().all(|peer| known.borrow().knows(*peer)) {
             trust.require();
@@ -61,25 +79,18 @@ async fn follow(access: Arc<Access>) {
         if let Some(log) = member.log().filter(|_| has_tls) {
             trust.note_members(log);
         }
-        let now = known.borrow_and_update().clone();
-        store(member, &now).await;
+        let now = known.borrow().clone();
+        failures.note(store(member, &now).await);
         if !has_tls {
-            return;
+            return failures.then(Next::Finished);
         }
-        attended
+        self.attended
             .extract_if(.., |(id, address), _| peers.get(id) != Some(address))
-            .for_each(|(_, task)| task.abort());
-        while tasks.try_join_next().is_some() {}
+            .for_each(|(_, job)| job.stop());
         for peer in peers.into_iter().filter(|_| trust.calls_with_tls()) {
-            attended
-                .entry(peer.clone())
-                .or_insert_with(|| tasks.spawn(attend(access.clone(), peer, known.clone())));
+            self.attended.entry(peer.clone()).or_insert_with(|| Attendant::start(access, peer));
         }
-        tokio::select! {
-            _ = known.changed() => {}
-            _ = wraps.changed() => wraps.mark_changed(),
-            () = sleep(INTERVAL) => {}
-        }
+        failures.then(Next::After(INTERVAL))
     }
 }
 
@@ -89,44 +100,54 @@ fn is_member(member: &Member) -> bool {
     stored.is_some_and(|stored| stored.membership().get_node(&member.identity().member_id.0).is_some())
 }
 
-async fn follow_master_key(member: &Member) {
-    let Ok(keyring) = member.serving().map(|serving| serving.keyring.clone()) else { return };
-    let trust = member.trust().clone();
-    if let Ok(Err(error)) = spawn_blocking(move || trust.follow_master_key(&keyring)).await {
-        tracing::error!(%error, "can't derive the key for peers: the earlier one stays in use");
-    }
-}
-
-async fn store(member: &Member, known: &KnownKeys) {
+async fn store(member: &Member, known: &KnownKeys) -> Result<(), JobError> {
     let keys = known.stored();
-    if let Some(log) = member.log().filter(|log| log.peer_keys() != keys).cloned() {
-        if keys.required && !log.peer_keys().required {
-            tracing::info!("from now on, peers must show that they can use the customer key");
-        }
-        // A log that fails ends the member.
-        drop(spawn_blocking(move || log.write_peer_keys(keys)).await);
+    let Some(log) = member.log().filter(|log| log.peer_keys() != keys).cloned() else { return Ok(()) };
+    if keys.required && !log.peer_keys().required {
+        tracing::info!("from now on, peers must show that they can use the customer key");
     }
+    blocking(move || log.write_peer_keys(keys)).await
 }
 
-/// Sends one peer the keys that this member knows, whenever they change.
-async fn attend(access: Arc<Access>, (peer, address): (u64, String), mut known: watch::Receiver<KnownKeys>) {
-    let mut warning = Warning { member: access.member.clone(), text: None };
-    loop {
-        let since = Instant::now();
-        let mut pause = FIRST_PAUSE;
-        known.mark_unchanged();
-        while let Err(failure) = access.meet(peer, &address).await {
-            tracing::debug!(peer, reason = failure.reason, "can't exchange keys with a peer");
-            let text = describe(peer, &known.borrow_and_update(), &failure);
-            warning.set(text.filter(|_| since.elapsed() > TIMEOUT));
-            // The peer may have introduced itself meanwhile.
-            drop(tokio::time::timeout(pause, known.changed()).await);
-            pause = (pause * 2).min(LONGEST_PAUSE);
-        }
-        warning.set(None);
-        if known.changed().await.is_err() {
-            return;
-        }
+/// The state of the job that sends one peer the keys that this member knows, whenever they change.
+struct Attendant {
+    access: Arc<Access>,
+    peer: u64,
+    address: String,
+    /// When the first attempt after the last success began.
+    trying_since: Option<Instant>,
+    warning: Warning,
+}
+
+impl Attendant {
+    /// Starts the job, and returns the group that stops it.
+    fn start(access: &Arc<Access>, (peer, address): (u64, String)) -> Jobs {
+        let member = &access.member;
+        // A wake-up also ends a backoff, because the peer may have introduced itself.
+        let job = Job::new(format!("peer_keys_{peer}"))
+            .wake_on(member.trust().watch())
+            .backoff(FIRST_PAUSE, LONGEST_PAUSE);
+        let warning = Warning { member: member.clone(), text: None };
+        let attendant = Self { access: access.clone(), peer, address, trying_since: None, warning };
+        let jobs = member.runner().process().subgroup();
+        jobs.start(job, attendant, |attendant| Box::pin(attendant.step()));
+        jobs
+    }
+
+    async fn step(&mut self) -> Step {
+        let since = *self.trying_since.get_or_insert_with(Instant::now);
+        let Err(failure) = self.access.meet(self.peer, &self.address).await else {
+            self.trying_since = None;
+            self.warning.set(None);
+            return Ok(Next::OnWake);
+        };
+        let text = describe(self.peer, &self.access.member.trust().watch().borrow(), &failure);
+        self.warning.set(text.filter(|_| since.elapsed() > TIMEOUT));
+        Err(match &self.warning.text {
+            Some(text) => JobError::new(text).alerted_elsewhere(),
+            // The peer is down, or is only just starting.
+            None => JobError::interruption(failure.reason),
+        })
     }
 }
 
@@ -151,11 +172,7 @@ struct Warning {
 
 impl Warning {
     fn set(&mut self, text: Option<String>) {
-        match (&self.text, &text) {
-            (Some(earlier), _) => self.member.withdraw_warning(earlier),
-            (None, Some(text)) => tracing::warn!("{text}"),
-            (None, None) => {}
-        }
+        self.text.iter().for_each(|earlier| self.member.withdraw_warning(earlier));
         text.iter().for_each(|text| self.member.warn(text));
         self.text = text;
     }

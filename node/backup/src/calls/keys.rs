@@ -263,7 +263,7 @@ pub async fn shred(
     let exists = serving.engine.databases().id(&name).is_some();
     // Log entries that are shipped later, or a running backup, would store more of the database under new keys.
     if open_chains(&record).next().is_some() {
-        backups.leading.ship_now(deadline).await?;
+        backups.ship_now(deadline).await?;
     }
     let turn = take_turn(backups, deadline).await?;
     let record = record::latest(&serving).await?;

@@ -80,7 +80,7 @@ pub async fn set(
         if let Some(store) = &store {
             edit(&serving, |record| announce_move(record, store)).await?;
         }
-        let shipped = backups.leading.ship_now(&deadline.within(LAST_SHIPMENT)).await;
+        let shipped = backups.ship_now(&deadline.within(LAST_SHIPMENT)).await;
         warnings.extend(
             shipped.err().map(|error| format!("the previous store may lack the last writes: {error}")),
         );
@@ -129,7 +129,7 @@ pub async fn set(
         status.store.as_ref().map_or("", |store| &store.url)
     ));
     backups.leading.survey.notify_one();
-    backups.leading.look_for_hidden.notify_one();
+    backups.leading.look_for_hidden.send_replace(());
     Ok(SetBackupsResponse { status: Some(status), warnings })
 }
 
@@ -306,7 +306,7 @@ pub async fn start_backup(backups: &Backups, request: StartBackupRequest) -> Res
 /// # Errors
 /// This member does not lead, backups are off, or a backup is running.
 pub async fn start_test(backups: &Backups) -> Result<BackupJob> {
-    backups.leading.look_for_hidden.notify_one();
+    backups.leading.look_for_hidden.send_replace(());
     order(backups, |_| Ok(JobRecord { test: true, ..JobRecord::default() })).await
 }
 

@@ -16,8 +16,8 @@ use super::{leading, take_turn};
 use crate::backups::{Backups, lock};
 use crate::checks;
 use crate::error::{Result, blocking, refuse};
-use crate::leader::deletions;
 use crate::leader::schedule::next_backup_ms;
+use crate::leader::{delays, deletions};
 use crate::record::{self, open_chains, pending_deletions, plain_chains, policy, require_store};
 
 /// How long a listing of the writes around a time waits for the latest writes to be shipped.
@@ -41,7 +41,7 @@ pub async fn show(backups: &Backups) -> Result<BackupStatus> {
 /// This member does not lead, backups are off, or the store fails.
 pub async fn ship_log(backups: &Backups, deadline: &Deadline) -> Result<BackupStatus> {
     require_running(&record::latest(&*leading(backups)?).await?)?;
-    backups.leading.ship_now(deadline).await?;
+    backups.ship_now(deadline).await?;
     show(backups).await
 }
 
@@ -54,7 +54,7 @@ pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRec
     let leading = &backups.leading;
     let policy = policy(&record);
     let shipped = *leading.shipped.borrow();
-    let mut problems: Vec<_> = lock(&leading.problems).values().map(|(_, text)| text.clone()).collect();
+    let mut problems: Vec<_> = delays::all(backups).map(|delay| delay.text).collect();
     problems.extend(Some(record.damage.clone()).filter(|damage| !damage.is_empty()));
     let hidden = lock(&leading.hidden).clone();
     problems.extend(hidden.problem);
@@ -116,7 +116,7 @@ pub async fn list(
     let serving = leading(backups)?;
     let mut warnings = Vec::new();
     if request.around_ms != 0 && open_chains(&record::latest(&serving).await?).next().is_some() {
-        let shipped = backups.leading.ship_now(&deadline.within(SHIPPING_TIMEOUT)).await;
+        let shipped = backups.ship_now(&deadline.within(SHIPPING_TIMEOUT)).await;
         warnings.extend(shipped.err().map(|error| format!("the latest writes may be missing: {error}")));
     }
     await_first_key_checks(backups, &serving, &deadline.within(FIRST_CHECK_TIMEOUT)).await?;

@@ -119,7 +119,7 @@ pub fn oldest_chain_ms(serving: &Serving) -> Result<Option<i64>> {
 /// because the leader keeps shipping, and the shipping task raises an alert.
 pub async fn try_shipping_log(backups: &Backups, serving: &Serving) {
     if record::read(&serving.engine).is_ok_and(|record| open_chains(&record).next().is_some()) {
-        drop(backups.leading.ship_now(&Deadline::after(SHIPPING_LIMIT)).await);
+        drop(backups.ship_now(&Deadline::after(SHIPPING_LIMIT)).await);
     }
 }
 
@@ -138,7 +138,7 @@ pub async fn sweep_stores_in_use(
 ) -> Result<Outcomes> {
     // Entries that are not shipped yet may have former keys.
     if open_chains(&record::latest(serving).await?).next().is_some() {
-        backups.leading.ship_now(&Deadline::after(RAFT_LIMIT)).await?;
+        backups.ship_now(&Deadline::after(RAFT_LIMIT)).await?;
     }
     let last_chain =
         tenants.iter().filter_map(|(tenant, _)| tenant.conversion_secret.as_ref()?.last_chain).max();

@@ -1,7 +1,5 @@
 //! Derives the backup alerts, and the metric of the newest backup's time, from the backup record and from the
-//! failures of the leader's tasks.
-
-use std::time::Duration;
+//! failures of the leader's jobs.
 
 use coffer_archive::time_text;
 use coffer_keys::alerts::AlertKind;
@@ -9,30 +7,16 @@ use coffer_proto::internal::v1::BackupRecord;
 use coffer_replica::Serving;
 use metrics::gauge;
 
-use super::{BACKUP_TIME, Task, is_encrypted};
-use crate::backups::{Backups, lock};
+use super::{BACKUP_TIME, delays, is_encrypted};
+use crate::backups::Backups;
 use crate::error::Result;
 use crate::record::{plain_chains, policy};
-
-/// How many shipping intervals a leader task may keep failing before an alert is raised: a minute by default.
-const TOLERATED_INTERVALS: u32 = 6;
-
-/// How long the start of a new chain may keep failing before an alert is raised, for example while KMS is
-/// down. The timeout is long because incremental backups continue in the old chain meanwhile.
-const CHAIN_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
 
 /// Raises or clears the alerts about delayed, damaged and unencrypted backups, gaps in the log, and an
 /// unaccepted restore.
 pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord) -> Result<()> {
     let alerts = &backups.keys.alerts;
-    let delayed = lock(&backups.leading.problems).iter().find_map(|(task, (since, text))| {
-        let timeout = if *task == Task::Chain {
-            CHAIN_TIMEOUT
-        } else {
-            backups.limits.ship_interval * TOLERATED_INTERVALS
-        };
-        (since.elapsed() > timeout).then(|| text.clone())
-    });
+    let delayed = delays::all(backups).find(|delay| delay.is_overdue).map(|delay| delay.text);
     alerts.set_of_set(AlertKind::BackupDelayed, delayed);
 
     let from = time_text(record.gap_from_ms);

@@ -11,12 +11,12 @@ use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
 use coffer_replica::Serving;
+use coffer_replica::jobs::{JobError, Jobs, Next, Step};
 use coffer_storage::Feature;
 use futures::future::join_all;
-use tokio::time::timeout;
 
 use super::schedule::{self, Moment};
-use super::{RETRY, Task, alerts, wanted_cmk};
+use super::{RETRY, alerts, delays, store_job, wanted_cmk};
 use crate::backups::{Backups, lock};
 use crate::error::{BackupError, Result, blocking, refuse};
 use crate::peers;
@@ -37,9 +37,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The most attempts of a restore test. A backup has no such limit, and is retried until it succeeds.
 const TEST_ATTEMPTS: u32 = 3;
 
-struct Coordinator<'a> {
-    backups: &'a Arc<Backups>,
-    serving: &'a Arc<Serving>,
+struct Coordinator {
+    backups: Arc<Backups>,
+    serving: Arc<Serving>,
     term: u64,
     /// When the assigned member last reported on the job, or when the job was assigned.
     last_report: Instant,
@@ -49,40 +49,43 @@ struct Coordinator<'a> {
     failed: u64,
     /// Whether the running attempt has reported that it waits for the store.
     is_stalled: bool,
+    /// Why the current backup or test makes no progress. Each step of the coordinator fails with this text until the problem is gone.
+    problem: Option<String>,
 }
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> ! {
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) {
     let now = Instant::now();
-    let mut coordinator = Coordinator {
-        backups,
-        serving,
+    let coordinator = Coordinator {
+        backups: backups.clone(),
+        serving: serving.clone(),
         term,
         last_report: now,
         next_attempt: (now, Duration::ZERO),
         failed: 0,
         is_stalled: false,
+        problem: None,
     };
-    let mut changes = serving.engine.system().changes();
-    loop {
-        changes.mark_unchanged();
-        let pause = coordinator.step().await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "failed to coordinate backup jobs; will retry");
-            RETRY
-        });
-        drop(timeout(pause, changes.changed()).await);
-    }
+    let job = store_job(delays::COORDINATION).wake_on(serving.engine.system().changes()).retry_after(RETRY);
+    jobs.start(job, coordinator, |coordinator| Box::pin(coordinator.step()));
 }
 
-impl Coordinator<'_> {
-    /// Updates the alerts and the schedule, and advances the current job by one step. Returns how long to
-    /// wait before the next step, unless a system record changes earlier.
-    async fn step(&mut self) -> Result<Duration> {
+impl Coordinator {
+    async fn step(&mut self) -> Step {
+        let next = self.advance().await.map_err(|error| delays::error("can't coordinate backups", error))?;
+        self.problem
+            .as_ref()
+            .map_or(Ok(next), |problem| Err(JobError::new(problem).alerted_elsewhere().then(next)))
+    }
+
+    /// Updates the alerts and the schedule, and advances the current job by one step.
+    async fn advance(&mut self) -> Result<Next> {
         let mut record = record::read(&self.serving.engine)?;
-        alerts::raise(self.backups, self.serving, &record)?;
+        alerts::raise(&self.backups, &self.serving, &record)?;
         if record.stores.is_empty() {
-            return Ok(Duration::MAX);
+            self.problem = None;
+            return Ok(Next::OnWake);
         }
-        let cmk = wanted_cmk(self.backups, self.serving)?;
+        let cmk = wanted_cmk(&self.backups, &self.serving)?;
         let arn = cmk.as_ref().map(ToString::to_string).unwrap_or_default();
         let advance = |record: &mut BackupRecord| {
             schedule::advance(record, Moment { now_ms: self.serving.now_ms(), cmk: &arn });
@@ -92,24 +95,24 @@ impl Coordinator<'_> {
         let before = record.clone();
         advance(&mut record)?;
         if record != before {
-            record = edit(self.serving, advance).await?.0;
+            record = edit(&self.serving, advance).await?.0;
         }
         let reports = self.ask_members().await;
         let Some(job) = record.job.clone() else {
-            self.backups.leading.note(Task::Job, None);
+            self.problem = None;
             self.next_attempt.1 = Duration::ZERO;
-            return Ok(IDLE_INTERVAL);
+            return Ok(Next::After(IDLE_INTERVAL));
         };
         if job.member_id != 0 {
             self.watch(&job, reports.get(&job.member_id)).await?;
         } else if Instant::now() < self.next_attempt.0 {
-            return Ok(IDLE_INTERVAL);
+            return Ok(Next::After(IDLE_INTERVAL));
         } else if job.chain == 0 && !job.test {
             self.begin_chain(record, &job, cmk, &arn).await?;
         } else {
             self.assign_member(&job, &reports).await?;
         }
-        Ok(BUSY_INTERVAL)
+        Ok(Next::After(BUSY_INTERVAL))
     }
 
     /// Marks the unfinished restores of earlier terms as failed. A restore can't outlive its leader's term,
@@ -128,14 +131,14 @@ impl Coordinator<'_> {
         let member = &self.backups.member;
         let shipped = self.backups.leading.shipped.borrow().index;
         let ids = member.peers().into_keys().chain([member.identity().member_id.0]);
-        let asked = ids.map(|id| async move { Some((id, peers::report(self.backups, id, shipped).await?)) });
+        let asked = ids.map(|id| async move { Some((id, peers::report(&self.backups, id, shipped).await?)) });
         join_all(asked).await.into_iter().flatten().collect()
     }
 
     /// Applies `change` to the backup record, unless the record's job differs from `job` by now. Returns
     /// whether `change` was applied.
     async fn edit_job(&self, job: &JobRecord, change: impl Fn(&mut BackupRecord)) -> Result<bool> {
-        let edited = edit(self.serving, |record| {
+        let edited = edit(&self.serving, |record| {
             Ok((record.job.as_ref() == Some(job)).then(|| change(record)).is_some())
         });
         Ok(edited.await?.1)
@@ -181,7 +184,7 @@ impl Coordinator<'_> {
             Err(error @ (BackupError::Archive(ArchiveError::Kms { .. }) | BackupError::Service(_)))
                 if can_fall_back =>
             {
-                self.backups.leading.note(Task::Chain, Some(format!("can't start a full backup: {error}")));
+                self.note_fallback(format!("can't start a full backup: {error}"));
                 return self
                     .edit_job(job, |record| record.job.iter_mut().for_each(|job| job.full = false))
                     .await
@@ -194,7 +197,7 @@ impl Coordinator<'_> {
                 };
             }
         };
-        self.backups.leading.note(Task::Chain, None);
+        *lock(&self.backups.leading.chain_problem) = None;
         chain.open = Some(OpenChain { head: created.head().encode(), ..OpenChain::default() });
         let applied = self.serving.engine.databases().applied_index();
         let enter = |record: &mut BackupRecord| {
@@ -242,9 +245,9 @@ impl Coordinator<'_> {
             if self.is_stalled {
                 let problem =
                     format!("member {} waits for the store: {}", job.member_id, report.store_problem);
-                self.backups.leading.note(Task::Job, Some(problem));
+                self.problem = Some(problem);
             } else if was_stalled {
-                self.backups.leading.note(Task::Job, None);
+                self.problem = None;
             }
         }
         let silent = (self.last_report.elapsed() > REPORT_TIMEOUT)
@@ -301,9 +304,16 @@ impl Coordinator<'_> {
         Ok(())
     }
 
+    /// Records that a scheduled full backup has become an incremental one because of `problem`.
+    fn note_fallback(&self, problem: String) {
+        tracing::warn!(problem, "taking an incremental backup instead of a full one");
+        let mut known = lock(&self.backups.leading.chain_problem);
+        *known = Some((known.take().map_or_else(Instant::now, |(since, _)| since), problem));
+    }
+
     /// Reports `problem` as the job's failure, and doubles the backoff before the next attempt.
     fn pause(&mut self, problem: String) {
-        self.backups.leading.note(Task::Job, Some(problem));
+        self.problem = Some(problem);
         let pause = (self.next_attempt.1 * 2).clamp(RETRY, MAX_BACKOFF);
         self.next_attempt = (Instant::now() + pause, pause);
     }

@@ -9,9 +9,9 @@ use coffer_archive::{ArchiveError, ChainPlace, Deletion};
 use coffer_proto::internal::v1::{BackupRecord, DeletionRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_replica::Serving;
-use tokio::time::timeout;
+use coffer_replica::jobs::{Failures, Jobs, Next, Step};
 
-use super::Task;
+use super::{delays, store_job};
 use crate::backups::Backups;
 use crate::error::{Result, blocking, refuse};
 use crate::ledger::read_settings_of_recorded_store;
@@ -25,31 +25,32 @@ const PERIOD: u32 = 3;
 /// this time, because a write that was in flight, or its retry, can still create an object there.
 const SWEEPING_MS: i64 = 15 * 60 * 1000;
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    let mut changes = serving.engine.system().changes();
-    let pending = |record: &BackupRecord| pending_deletions(record).map(|one| one.id).collect::<Vec<_>>();
-    loop {
-        let record = Arc::new(record::read(&serving.engine).unwrap_or_default());
-        let mut problem = None;
-        for deletion in &record.deletions {
-            let failed = step(backups, serving, &record, deletion).await.err();
-            problem = problem.or(failed.map(|error| format!("can't delete {}: {error}", describe(deletion))));
-        }
-        backups.leading.note(Task::Deletion, problem);
-        let tried = pending(&record);
-        let ordered = async {
-            loop {
-                changes.mark_unchanged();
-                let now = pending(&record::read(&serving.engine).unwrap_or_default());
-                if now.iter().any(|id| !tried.contains(id)) {
-                    return;
-                }
-                // The sender lives as long as this future.
-                drop(changes.changed().await);
-            }
-        };
-        drop(timeout(backups.limits.ship_interval * PERIOD, ordered).await);
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let engine = serving.engine.clone();
+    let pending = move || {
+        Vec::from_iter(pending_deletions(&record::read(&engine).unwrap_or_default()).map(|one| one.id))
+    };
+    let mut known = pending();
+    let is_any_new = move || {
+        let earlier = std::mem::replace(&mut known, pending());
+        known.iter().any(|id| !earlier.contains(id))
+    };
+    let job = store_job(delays::DELETIONS).wake_on_if(serving.engine.system().changes(), is_any_new);
+    jobs.start(job, (backups.clone(), serving.clone()), |(backups, serving)| {
+        Box::pin(step(backups, serving))
+    });
+}
+
+async fn step(backups: &Arc<Backups>, serving: &Serving) -> Step {
+    let record = Arc::new(record::read(&serving.engine)?);
+    let mut failures = Failures::default();
+    for deletion in &record.deletions {
+        let advanced = advance(backups, serving, &record, deletion).await;
+        failures.note(
+            advanced.map_err(|error| delays::error(format!("can't delete {}", describe(deletion)), error)),
+        );
     }
+    failures.then(Next::After(backups.limits.ship_interval * PERIOD))
 }
 
 /// Describes what `deletion` deletes, for messages and the audit log. An example is `backup 5 of chain 4`.
@@ -64,7 +65,7 @@ pub(crate) fn describe(deletion: &DeletionRecord) -> String {
 
 /// Advances one deletion: deletes its objects, records its end, or removes it from the backup record after
 /// [`SWEEPING_MS`].
-async fn step(
+async fn advance(
     backups: &Arc<Backups>,
     serving: &Serving,
     record: &Arc<BackupRecord>,
@@ -104,7 +105,7 @@ async fn step(
             backups.audit(format!("{outcome} {}", describe(deletion)));
             backups.leading.survey.notify_one();
             backups.leading.try_keys.notify_one();
-            backups.leading.look_for_hidden.notify_one();
+            backups.leading.look_for_hidden.send_replace(());
         }
     }
     Ok(())

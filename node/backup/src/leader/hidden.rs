@@ -9,8 +9,10 @@ use coffer_archive::hidden_text;
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::BackupRecord;
 use coffer_replica::Serving;
-use tokio::time::timeout;
+use coffer_replica::jobs::{Failures, Jobs, Next, Step};
+use tokio::sync::watch;
 
+use super::store_job;
 use crate::backups::{Backups, lock};
 use crate::error::{Result, blocking};
 use crate::record::{self, open_chains};
@@ -33,35 +35,56 @@ pub(crate) struct Hidden {
     example: Option<(u32, String)>,
 }
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    let leading = &backups.leading;
-    let mut completed = None::<Instant>;
-    let mut from_index = None;
-    loop {
-        let record = record::read(&serving.engine).unwrap_or_default();
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let requests = backups.leading.look_for_hidden.subscribe();
+    let job = store_job("backup_hidden_objects").wake_on(requests.clone());
+    let scanner = Scanner {
+        backups: backups.clone(),
+        serving: serving.clone(),
+        requests,
+        completed: None,
+        from_index: None,
+    };
+    jobs.start(job, scanner, |scanner| Box::pin(scanner.step()));
+}
+
+struct Scanner {
+    backups: Arc<Backups>,
+    serving: Arc<Serving>,
+    /// Changes when a full scan is requested.
+    requests: watch::Receiver<()>,
+    /// When the last full scan ended; `None` if another full scan is due.
+    completed: Option<Instant>,
+    /// The first log index of the segment that was the newest at the last scan.
+    from_index: Option<u64>,
+}
+
+impl Scanner {
+    async fn step(&mut self) -> Step {
+        let backups = &self.backups;
+        let leading = &backups.leading;
+        if self.requests.borrow_and_update().has_changed() {
+            self.completed = None;
+        }
+        let record = record::read(&self.serving.engine)?;
         let shared = backups.clone();
         let last_segment = leading.shipped.borrow().last_segment;
-        let is_due = completed.is_none_or(|at| at.elapsed() > FULL_SCAN_PERIOD);
-        let from = from_index.unwrap_or(last_segment);
+        let is_due = self.completed.is_none_or(|at| at.elapsed() > FULL_SCAN_PERIOD);
+        let from = self.from_index.unwrap_or(last_segment);
         let scan = move || match is_due || has_changed(&shared, &record, from)? {
             true => full_scan(&shared, &record).map(Some),
             false => Ok(None),
         };
-        // A failed scan is ignored, because an outage of the store has its own alert.
-        if let Ok(found) = blocking(scan).await {
-            from_index = Some(last_segment).filter(|index| *index != 0);
+        let mut failures = Failures::default();
+        if let Some(found) = failures.note(blocking(scan).await) {
+            self.from_index = Some(last_segment).filter(|index| *index != 0);
             if let Some(found) = found {
-                (*lock(&leading.hidden), completed) = (found, Some(Instant::now()));
+                (*lock(&leading.hidden), self.completed) = (found, Some(Instant::now()));
             }
         }
         let problem = lock(&leading.hidden).problem.clone();
         backups.keys.alerts.set_of_set(AlertKind::BackupHidden, problem);
-        if timeout(backups.limits.ship_interval * QUICK_SCAN_INTERVALS, leading.look_for_hidden.notified())
-            .await
-            .is_ok()
-        {
-            completed = None;
-        }
+        failures.then(Next::After(backups.limits.ship_interval * QUICK_SCAN_INTERVALS))
     }
 }
 

@@ -1,8 +1,9 @@
-//! The backup tasks that run only on the leader, and the state that these tasks share. The tasks end with the
+//! The background jobs for backups that run only on the leader, and the state that these jobs share. The jobs end with the
 //! leader's term.
 
 mod alerts;
 mod coordinate;
+pub(crate) mod delays;
 pub(crate) mod deletions;
 mod expire;
 mod hidden;
@@ -20,7 +21,8 @@ use std::time::{Duration, Instant};
 use coffer_keyring::kms::KeyName;
 use coffer_keys::rotation::ordered_encryption;
 use coffer_proto::v1::{BackupCheck, TenantRestore};
-use coffer_replica::{Boxed, Deadline, ServiceError, Serving};
+use coffer_replica::jobs::{Job, Jobs};
+use coffer_replica::{Deadline, ServiceError, Serving};
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -35,8 +37,11 @@ pub const BACKUP_LAG: &str = "coffer_backup_lag_seconds";
 /// The leader's gauge for the time of the newest backup, in seconds since 1970.
 pub const BACKUP_TIME: &str = "coffer_backup_newest_timestamp_seconds";
 
-/// How long a leader task waits before retrying a failed step.
+/// The pause before a failed shipment of the log, or a failed step of the coordinator, is retried.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// How long a step may work on the stores, which can have millions of objects, before the step counts as stuck.
+const STEP_LIMIT: Duration = Duration::from_hours(1);
 
 /// How long work that consists of many steps holds the lock on the stores, before other work gets its turn.
 pub(crate) const MAX_LOCK_TIME: Duration = Duration::from_secs(2);
@@ -46,18 +51,18 @@ pub(crate) const MAX_LOCK_TIME: Duration = Duration::from_secs(2);
 pub(crate) struct Leading {
     /// How far the log has been shipped to all open chains.
     pub(crate) shipped: watch::Sender<Shipped>,
-    /// The latest request of [`Leading::ship_now`]: all writes acknowledged before this instant are to be
+    /// The latest request of [`Backups::ship_now`]: all writes acknowledged before this instant are to be
     /// shipped at once.
     wanted: watch::Sender<Option<Instant>>,
-    /// For each failing task, when the failures began and the latest error message.
-    pub(crate) problems: Mutex<BTreeMap<Task, (Instant, String)>>,
+    /// Since when scheduled full backups have become incremental ones because no chain can be created, and the latest reason.
+    chain_problem: Mutex<Option<(Instant, String)>>,
     /// How many bytes the running backup or restore test has read.
     pub(crate) read_bytes: Mutex<u64>,
     /// The progress of the restore of a tenant.
     pub(crate) tenant_restore: Mutex<Option<TenantRestore>>,
-    /// Wakes the `survey` task, which checks the stores and deletes expired backups.
+    /// Wakes the `survey` job, which checks the stores and deletes expired backups.
     pub(crate) survey: Notify,
-    /// Wakes the `needed_keys` task, which checks the customer keys that backups need.
+    /// Wakes the `needed_keys` job, which checks the customer keys that backups need.
     pub(crate) try_keys: Notify,
     /// The result of the last check of each customer key, by the key's name. `keys_tried` is notified after
     /// each round of checks.
@@ -68,7 +73,7 @@ pub(crate) struct Leading {
     /// The result of the last full scan for deleted or overwritten objects. `look_for_hidden` requests a new
     /// full scan.
     pub(crate) hidden: Mutex<hidden::Hidden>,
-    pub(crate) look_for_hidden: Notify,
+    pub(crate) look_for_hidden: watch::Sender<()>,
     /// The lock on the backup stores. A task holds the lock while it changes the store settings, or lists,
     /// deletes, rewraps or shreds chains. Long work releases the lock between its batches, and the lock is fair.
     pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
@@ -89,49 +94,27 @@ pub(crate) struct Shipped {
     has_outage: bool,
 }
 
-/// A leader task whose failures are tracked in [`Leading::problems`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Task {
-    Log,
-    Job,
-    Chain,
-    Survey,
-    Deletion,
-    Standby,
-    TenantWraps,
-}
-
 impl Leading {
-    /// Records the current `problem` of `task`, or clears the problem with `None`. Only the first failure in
-    /// a row is logged.
-    fn note(&self, task: Task, problem: Option<String>) {
-        let mut problems = lock(&self.problems);
-        let Some(problem) = problem else { return drop(problems.remove(&task)) };
-        let (_, text) = problems.entry(task).or_insert_with(|| {
-            tracing::warn!(?task, problem, "backups are delayed");
-            (Instant::now(), String::new())
-        });
-        *text = problem;
-    }
-
     /// Whether the log can't be shipped because the store is busy or unreachable.
     pub(crate) fn has_outage(&self) -> bool {
         self.shipped.borrow().has_outage
     }
+}
 
+impl Backups {
     /// Waits until everything that was acknowledged before this call is in the store.
     pub(crate) async fn ship_now(&self, deadline: &Deadline) -> Result<Shipped> {
         // Add a millisecond, so that the time in the segment's name is also later than this call.
         let wanted = Some(Instant::now() + Duration::from_millis(1));
-        let mut shipped = self.shipped.subscribe();
-        self.wanted.send_modify(|latest| *latest = wanted.max(*latest));
+        let mut shipped = self.leading.shipped.subscribe();
+        self.leading.wanted.send_modify(|latest| *latest = wanted.max(*latest));
         if let Ok(Ok(shipped)) =
             timeout_at(deadline.at(), shipped.wait_for(|shipped| shipped.complete_at >= wanted)).await
         {
             return Ok(*shipped);
         }
-        Err(match lock(&self.problems).values().next() {
-            Some((_, problem)) => refuse(format!("the log can't be shipped: {problem} (CK0080)")),
+        Err(match delays::all(self).next() {
+            Some(delay) => refuse(format!("the log can't be shipped: {} (CK0080)", delay.text)),
             None => ServiceError::Deadline("the log was shipped").into(),
         })
     }
@@ -151,35 +134,37 @@ pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<
     backups.keys.access.cmk().map(Some).ok_or_else(|| refuse("the replica set has no customer key yet"))
 }
 
-/// Runs the backup tasks of the leader of `term`. Dropping the future ends the tasks and clears their
-/// results, so that a later term doesn't report stale checks.
-pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Arc<Serving>, term: u64) -> Boxed<'a, !> {
-    Box::pin(async move {
-        let _reset = ResetOnDrop(backups);
-        tokio::select! {
-            never = coordinate::run(backups, serving, term) => never,
-            never = ship::run(backups, serving) => never,
-            never = survey::run(backups, serving) => never,
-            never = hidden::run(backups, serving) => never,
-            never = needed_keys::run(backups, serving) => never,
-            never = standby::run(backups, serving) => never,
-            never = tenant_wraps::run(backups, serving) => never,
-            never = deletions::run(backups, serving) => never,
-            never = crate::tenant_restore::run(backups, serving, term) => never,
-        }
-    })
+/// Starts the background jobs of the leader of `term`. Drop the returned guard when the jobs have ended. The guard clears their results, so that
+/// a later term doesn't report stale checks.
+#[must_use]
+pub fn lead(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> impl Send + use<> {
+    coordinate::start(jobs, backups, serving, term);
+    ship::start(jobs, backups, serving);
+    survey::start(jobs, backups, serving);
+    hidden::start(jobs, backups, serving);
+    needed_keys::start(jobs, backups, serving);
+    standby::start(jobs, backups, serving);
+    tenant_wraps::start(jobs, backups, serving);
+    deletions::start(jobs, backups, serving);
+    crate::tenant_restore::start(jobs, backups, serving, term);
+    ResetOnDrop(backups.clone())
+}
+
+/// Describes a job whose steps work on the stores.
+fn store_job(name: &str) -> Job {
+    Job::new(name).stuck_after(STEP_LIMIT)
 }
 
 /// A guard that clears the leader's check results, problems, shipping position and gauges when dropped.
-struct ResetOnDrop<'a>(&'a Backups);
+struct ResetOnDrop(Arc<Backups>);
 
-impl Drop for ResetOnDrop<'_> {
+impl Drop for ResetOnDrop {
     fn drop(&mut self) {
         lock(&self.0.leading.key_checks).clear();
         *lock(&self.0.leading.surveyed) = None;
         *lock(&self.0.leading.tenant_restore) = None;
         *lock(&self.0.leading.hidden) = hidden::Hidden::default();
-        lock(&self.0.leading.problems).clear();
+        *lock(&self.0.leading.chain_problem) = None;
         self.0.leading.shipped.send_replace(Shipped::default());
         for name in [BACKUP_LAG, BACKUP_TIME] {
             gauge!(name).set(0.0);

@@ -13,8 +13,9 @@ use coffer_keys::rotation::plan::is_same_key;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
 use coffer_proto::v1::{BackupCheck, CheckOutcome};
 use coffer_replica::Serving;
-use tokio::time::timeout;
+use coffer_replica::jobs::{Jobs, Next, Step};
 
+use super::store_job;
 use crate::backups::{Backups, lock};
 use crate::checks::found;
 use crate::error::{BackupError, Result, blocking};
@@ -54,20 +55,23 @@ impl KeyCheck {
     }
 }
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    let mut tries = KeyChecks::default();
-    loop {
-        if let Ok(record) = record::read(&serving.engine) {
-            let shared = backups.clone();
-            let read = record.clone();
-            tries = blocking(move || Ok(tries.try_all(&shared, &read))).await.unwrap_or_default();
-            let checks = tries.keys.iter().map(|(cmk, tried)| (cmk.clone(), tried.check.clone()));
-            *lock(&backups.leading.key_checks) = checks.collect();
-            backups.leading.keys_tried.notify_waiters();
-            tries.raise(backups, &record);
-        }
-        drop(timeout(backups.limits.ship_interval * PERIOD, backups.leading.try_keys.notified()).await);
-    }
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = store_job("backup_key_checks")
+        .wake_when(backups.clone(), |backups| Box::pin(backups.leading.try_keys.notified()));
+    jobs.start(job, (backups.clone(), serving.clone(), KeyChecks::default()), |(backups, serving, tries)| {
+        Box::pin(step(backups, serving, tries))
+    });
+}
+
+async fn step(backups: &Arc<Backups>, serving: &Serving, tries: &mut KeyChecks) -> Step {
+    let record = record::read(&serving.engine)?;
+    let (shared, read, earlier) = (backups.clone(), record.clone(), std::mem::take(tries));
+    *tries = blocking(move || Ok(earlier.try_all(&shared, &read))).await?;
+    let checks = tries.keys.iter().map(|(cmk, tried)| (cmk.clone(), tried.check.clone()));
+    *lock(&backups.leading.key_checks) = checks.collect();
+    backups.leading.keys_tried.notify_waiters();
+    tries.raise(backups, &record);
+    Ok(Next::After(backups.limits.ship_interval * PERIOD))
 }
 
 /// Returns the encrypted chains that have backups, grouped by customer key. Leaves out chains that are being

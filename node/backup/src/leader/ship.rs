@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use coffer_archive::{ArchiveError, LogPosition};
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::{BackupRecord, OpenChain};
-use coffer_replica::{Deadline, Serving, linearize};
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
+use coffer_replica::{Deadline, ServiceError, Serving, linearize};
 use metrics::gauge;
-use tokio::time::sleep;
 
-use super::{BACKUP_LAG, RETRY, Shipped, Task, schedule};
+use super::{BACKUP_LAG, RETRY, Shipped, delays, schedule};
 use crate::backups::Backups;
 use crate::error::{BackupError, Result, blocking};
 use crate::peers::{self, SEGMENT_BYTES};
@@ -67,41 +67,22 @@ impl Cursor {
     }
 }
 
-struct Shipper<'a> {
-    backups: &'a Arc<Backups>,
-    serving: &'a Arc<Serving>,
+struct Shipper {
+    backups: Arc<Backups>,
+    serving: Arc<Serving>,
 }
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> ! {
-    let shipper = Shipper { backups, serving };
-    let mut cursors = HashMap::new();
-    let mut changes = serving.engine.system().changes();
-    let mut requests = backups.leading.wanted.subscribe();
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = Job::new(delays::LOG)
+        .wake_on(serving.engine.system().changes())
+        .wake_on(backups.leading.wanted.subscribe());
+    let shipper = Shipper { backups: backups.clone(), serving: serving.clone() };
     // Until the store has answered, a new leader measures the lag from the newest backup.
     let newest = record::read(&serving.engine).ok().and_then(|record| record.newest);
-    let mut complete_ms = newest.map_or_else(|| serving.now_ms(), |backup| backup.time_ms);
-    loop {
-        changes.mark_unchanged();
-        let wanted = *requests.borrow_and_update();
-        let record = Arc::new(record::read(&serving.engine).unwrap_or_default());
-        cursors.retain(|id, _| open_chains(&record).any(|(chain, _)| chain.id == *id));
-        for (chain, open) in open_chains(&record) {
-            let cursor: &mut Cursor = cursors.entry(chain.id).or_default();
-            if shipper.is_due(cursor, open, wanted) {
-                (cursor.tried, cursor.is_behind) = (Some(Instant::now()), false);
-                cursor.problem = shipper.ship(&record, chain.id, open, cursor).await.err();
-            }
-        }
-        shipper.publish(&record, &cursors, &mut complete_ms);
-        if cursors.values().any(|cursor| cursor.is_behind) {
-            continue;
-        }
-        tokio::select! {
-            () = sleep(POLL_INTERVAL), if !is_off(&record) => {}
-            _ = changes.changed() => {}
-            _ = requests.changed() => {}
-        }
-    }
+    let complete_ms = newest.map_or_else(|| serving.now_ms(), |backup| backup.time_ms);
+    jobs.start(job, (shipper, HashMap::new(), complete_ms), |(shipper, cursors, complete_ms)| {
+        Box::pin(shipper.step(cursors, complete_ms))
+    });
 }
 
 /// Whether backups are paused or not set up. In any other state, unshipped writes count as lag even while no
@@ -110,7 +91,35 @@ fn is_off(record: &BackupRecord) -> bool {
     record.stores.is_empty() || policy(record).paused
 }
 
-impl Shipper<'_> {
+impl Shipper {
+    /// Ships a segment to each open chain that is due. `cursors` has the progress of each chain, by the chain's id.
+    async fn step(&self, cursors: &mut HashMap<u64, Cursor>, complete_ms: &mut i64) -> Step {
+        let wanted = *self.backups.leading.wanted.borrow();
+        let record = Arc::new(record::read(&self.serving.engine)?);
+        cursors.retain(|id, _| open_chains(&record).any(|(chain, _)| chain.id == *id));
+        for (chain, open) in open_chains(&record) {
+            let cursor = cursors.entry(chain.id).or_default();
+            if self.is_due(cursor, open, wanted) {
+                (cursor.tried, cursor.is_behind) = (Some(Instant::now()), false);
+                cursor.problem = self.ship(&record, chain.id, open, cursor).await.err();
+            }
+        }
+        self.publish(&record, cursors, complete_ms);
+        let next = if cursors.values().any(|cursor| cursor.is_behind) {
+            Next::Now
+        } else if is_off(&record) {
+            Next::OnWake
+        } else {
+            Next::After(POLL_INTERVAL)
+        };
+        let failure = match cursors.values().find_map(|cursor| cursor.problem.as_ref()) {
+            None => return Ok(next),
+            Some(BackupError::Service(error @ ServiceError::NotLeader(_))) => JobError::interruption(error),
+            Some(problem) => JobError::new(problem),
+        };
+        Err(delays::error("can't ship the log", failure).then(next))
+    }
+
     fn applied(&self) -> u64 {
         self.serving.engine.databases().published_index()
     }
@@ -249,13 +258,13 @@ impl Shipper<'_> {
                 Ok(())
             };
             // A failed edit can be ignored, because the next attempt finds the same damage.
-            drop(edit(self.serving, change).await);
+            drop(edit(&self.serving, change).await);
         }
         error
     }
 
     async fn close(&self, id: u64, lost_after_ms: Option<i64>) -> Result<()> {
-        edit(self.serving, |record| {
+        edit(&self.serving, |record| {
             schedule::close(record, id, lost_after_ms);
             Ok(())
         })
@@ -263,7 +272,7 @@ impl Shipper<'_> {
         .map(drop)
     }
 
-    /// Publishes the shipping position, the lag metric, and any shipping failure. Updates `complete_ms`, the
+    /// Publishes the shipping position, the lag metric, and the alert about a foreign log. Updates `complete_ms`, the
     /// last time at which the store is known to have had every write.
     fn publish(&self, record: &BackupRecord, cursors: &HashMap<u64, Cursor>, complete_ms: &mut i64) {
         let leading = &self.backups.leading;
@@ -281,7 +290,6 @@ impl Shipper<'_> {
         *complete_ms = if is_complete { self.serving.now_ms() } else { shipped.until_ms.max(*complete_ms) };
         gauge!(BACKUP_LAG).set((self.serving.now_ms() - *complete_ms).max(0) as f64 / 1000.0);
         let problem = cursors.values().find_map(|cursor| cursor.problem.as_ref());
-        leading.note(Task::Log, problem.map(|problem| format!("can't ship the log: {problem}")));
         let foreign = problem.filter(|problem| matches!(problem, BackupError::Differs(_)));
         alerts.set_of_set(AlertKind::BackupDiverged, foreign.map(ToString::to_string));
     }

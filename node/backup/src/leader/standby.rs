@@ -2,7 +2,7 @@
 //! standby keys.
 //!
 //! Invariants:
-//! - No backup waits for this task, so an outage of the standby key's service delays no backup.
+//! - No backup waits for this job, so an outage of the standby key's service delays no backup.
 //! - The record names a standby key before the store does.
 //! - A chain that a former standby key could decrypt gets no more backups, because copies of the chain's head
 //!   keep that wrap.
@@ -16,18 +16,18 @@ use coffer_archive::ListedChain;
 use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, StandbyChains};
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Jobs, Next, Step};
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::{sleep, timeout};
 
 use super::needed_keys::PERIOD;
-use super::{Task, schedule};
+use super::{delays, schedule, store_job};
 use crate::backups::Backups;
 use crate::error::{BackupError, Result, blocking};
 use crate::record::{self, edit, pending_deletions, standby_of};
 
-struct Keeper<'a> {
-    backups: &'a Arc<Backups>,
-    serving: &'a Serving,
+struct Keeper {
+    backups: Arc<Backups>,
+    serving: Arc<Serving>,
     /// The ids of closed chains that the store doesn't list, such as archived chains. These chains alone
     /// trigger no further step in this term.
     unlisted: BTreeSet<u64>,
@@ -37,29 +37,14 @@ struct Keeper<'a> {
 /// because the thread outlives its future if the term ends.
 type Turn = Arc<OwnedMutexGuard<()>>;
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    let mut records = serving.engine.system().changes();
-    let mut settings = backups.keys.access.changes();
-    let mut keeper = Keeper { backups, serving, unlisted: BTreeSet::new() };
-    let pause = backups.limits.ship_interval * PERIOD;
-    loop {
-        records.mark_unchanged();
-        settings.mark_unchanged();
-        if let Err(error) = keeper.step().await {
-            let problem = format!("can't bring the standby key of all backups up to date: {error}");
-            backups.leading.note(Task::Standby, Some(problem));
-            sleep(pause).await;
-            continue;
-        }
-        backups.leading.note(Task::Standby, None);
-        // Also wake after `pause`, because the end of a pending key denial changes neither the records nor
-        // the settings.
-        let _ = timeout(
-            pause,
-            futures::future::select(Box::pin(records.changed()), Box::pin(settings.changed())),
-        )
-        .await;
-    }
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = store_job(delays::STANDBY_KEY)
+        .wake_on(serving.engine.system().changes())
+        .wake_on(backups.keys.access.changes())
+        .retry_after(backups.limits.ship_interval * PERIOD)
+        .sleep_through_backoff();
+    let keeper = Keeper { backups: backups.clone(), serving: serving.clone(), unlisted: BTreeSet::new() };
+    jobs.start(job, keeper, |keeper| Box::pin(keeper.step()));
 }
 
 /// Returns the standby key that the next head of `chain` must have: `Some(None)` for a head without a standby
@@ -105,8 +90,16 @@ fn enter(record: &mut BackupRecord, chain: u64, key: Option<&KeyName>, is_pendin
     standbys.retain(|standby| !standby.chains.is_empty());
 }
 
-impl Keeper<'_> {
-    async fn step(&mut self) -> Result<()> {
+impl Keeper {
+    async fn step(&mut self) -> Step {
+        self.update()
+            .await
+            .map_err(|error| delays::error("can't bring the standby key of all backups up to date", error))?;
+        // The job needs an interval, because the end of a pending key denial changes neither the records nor the settings.
+        Ok(Next::After(self.backups.limits.ship_interval * PERIOD))
+    }
+
+    async fn update(&mut self) -> Result<()> {
         let access = &self.backups.keys.access;
         let has_settings = access.settings().version > 0;
         let wanted = access.standby();
@@ -125,7 +118,7 @@ impl Keeper<'_> {
             record.chains.iter_mut().filter(ended).for_each(schedule::end_increments);
             Ok(())
         };
-        let record = Arc::new(edit(self.serving, end_former).await?.0);
+        let record = Arc::new(edit(&self.serving, end_former).await?.0);
         let backups = self.backups.clone();
         let read = record.clone();
         let catalog = blocking(move || backups.catalog(&read)).await?;
@@ -205,7 +198,7 @@ impl Keeper<'_> {
             change(record);
             Ok(())
         };
-        edit(self.serving, change).await.map(drop)
+        edit(&self.serving, change).await.map(drop)
     }
 }
 

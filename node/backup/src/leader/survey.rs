@@ -9,10 +9,10 @@ use coffer_archive::{ArchiveError, Catalog, ListedChain, ManifestHead};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, RewrappedKey};
 use coffer_proto::v1::CheckOutcome;
 use coffer_replica::Serving;
-use tokio::time::timeout;
+use coffer_replica::jobs::{Jobs, Next, Step};
 
 use super::expire::{Expiry, Turn};
-use super::{MAX_LOCK_TIME, Task, schedule};
+use super::{MAX_LOCK_TIME, delays, schedule, store_job};
 use crate::backups::{Backups, lock};
 use crate::checks::found;
 use crate::error::{BackupError, Result, blocking};
@@ -42,21 +42,24 @@ struct Findings {
     problems: Vec<BackupError>,
 }
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> ! {
-    loop {
-        let is_set_up = record::read(&serving.engine).is_ok_and(|record| !record.stores.is_empty());
-        let problem = if is_set_up { survey(backups, serving).await.err() } else { None };
-        *lock(&backups.leading.surveyed) = is_set_up.then(|| match &problem {
-            None => found(CheckOutcome::Good, "", serving.now_ms()),
-            Some(error) if error.is_damage() => found(CheckOutcome::Bad, error, serving.now_ms()),
-            Some(error) => found(CheckOutcome::Unknown, error, serving.now_ms()),
-        });
-        let pause = if problem.is_some() { RETRY } else { PERIOD };
-        backups
-            .leading
-            .note(Task::Survey, problem.map(|error| format!("can't check and expire backups: {error}")));
-        drop(timeout(pause, backups.leading.survey.notified()).await);
-    }
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = store_job(delays::SURVEY)
+        .wake_when(backups.clone(), |backups| Box::pin(backups.leading.survey.notified()));
+    jobs.start(job.retry_after(RETRY), (backups.clone(), serving.clone()), |(backups, serving)| {
+        Box::pin(step(backups, serving))
+    });
+}
+
+async fn step(backups: &Arc<Backups>, serving: &Serving) -> Step {
+    let is_set_up = !record::read(&serving.engine)?.stores.is_empty();
+    let surveyed = if is_set_up { survey(backups, serving).await } else { Ok(()) };
+    *lock(&backups.leading.surveyed) = is_set_up.then(|| match &surveyed {
+        Ok(()) => found(CheckOutcome::Good, "", serving.now_ms()),
+        Err(error) if error.is_damage() => found(CheckOutcome::Bad, error, serving.now_ms()),
+        Err(error) => found(CheckOutcome::Unknown, error, serving.now_ms()),
+    });
+    surveyed.map_err(|error| delays::error("can't check and expire backups", error))?;
+    Ok(Next::After(PERIOD))
 }
 
 async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {

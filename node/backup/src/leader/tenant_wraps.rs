@@ -10,10 +10,10 @@ use coffer_keys::tenants::store::{is_erased, is_gone};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, TenantRecord};
 use coffer_proto::v1::ObjectLock;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{JobError, Jobs, Next, Step};
 use coffer_storage::TenantRecords;
-use tokio::time::sleep;
 
-use super::{MAX_LOCK_TIME, Task, needed_keys, survey};
+use super::{MAX_LOCK_TIME, delays, needed_keys, store_job, survey};
 use crate::backups::Backups;
 use crate::error::{BackupError, Result, blocking};
 use crate::record::{self, pending_deletions};
@@ -21,32 +21,38 @@ use crate::record::{self, pending_deletions};
 /// The names of the tenant key wraps in one chain, by tenant id.
 pub(crate) type Listing = BTreeMap<u64, Vec<WrapName>>;
 
-pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    // `done` has the tenants' last change and the chain ids as of the last complete copy, and the time of
-    // that copy.
-    let mut done: Option<((u64, Vec<u64>), Instant)> = None;
-    loop {
-        sleep(backups.limits.ship_interval).await;
-        let Ok(record) = record::read(&serving.engine) else { continue };
-        let Ok(tenants) = serving.engine.system().tenants() else { continue };
-        let state = (tenants.changed_at(), chains(&record).map(|chain| chain.id).collect());
-        if done.as_ref().is_some_and(|(known, at)| *known == state && at.elapsed() < survey::PERIOD) {
-            continue;
-        }
-        let failures = copy_all(backups, serving).await;
-        // Report only failures of the store. An unusable customer key has its own alert, and an archived
-        // chain is no fault.
-        let problem =
-            failures.iter().find(|error| matches!(error, BackupError::Archive(ArchiveError::Store { .. })));
-        backups
-            .leading
-            .note(Task::TenantWraps, problem.map(|error| format!("can't store the tenants' keys: {error}")));
-        if failures.is_empty() {
-            done = Some((state, Instant::now()));
-        } else {
-            sleep(backups.limits.ship_interval * needed_keys::PERIOD).await;
-        }
+/// The log index of the tenants' last change and the ids of the chains at the last complete copy, and the time of that copy.
+type LastCopy = Option<((u64, Vec<u64>), Instant)>;
+
+pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let interval = backups.limits.ship_interval;
+    let job = store_job(delays::TENANT_WRAPS)
+        .first_after(interval)
+        .retry_after(interval * (needed_keys::PERIOD + 1));
+    jobs.start(job, (backups.clone(), serving.clone(), None), |(backups, serving, done)| {
+        Box::pin(step(backups, serving, done))
+    });
+}
+
+async fn step(backups: &Arc<Backups>, serving: &Serving, done: &mut LastCopy) -> Step {
+    let interval = backups.limits.ship_interval;
+    let chain_ids = chains(&record::read(&serving.engine)?).map(|chain| chain.id).collect();
+    let state = (serving.engine.system().tenants()?.changed_at(), chain_ids);
+    if done.as_ref().is_some_and(|(known, at)| *known == state && at.elapsed() < survey::PERIOD) {
+        return Ok(Next::After(interval));
     }
+    let failures = copy_all(backups, serving).await;
+    if failures.is_empty() {
+        *done = Some((state, Instant::now()));
+        return Ok(Next::After(interval));
+    }
+    // Only failures of the store delay backups. An unusable customer key has its own alert, and an archived chain is no fault.
+    let of_store =
+        failures.into_iter().find(|error| matches!(error, BackupError::Archive(ArchiveError::Store { .. })));
+    Err(match of_store {
+        Some(error) => delays::error("can't store the tenants' keys", error),
+        None => JobError::interruption("a chain can't be opened"),
+    })
 }
 
 /// Copies every missing wrap, and returns the failures. One chain's failure doesn't hold up the other chains.

@@ -28,7 +28,7 @@ use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
 use coffer_storage::Feature;
 
 pub use self::saved_state::{SavedState, back_up_present_state, has_backups, restorable_until_ms};
-pub(crate) use self::work::run;
+pub(crate) use self::work::start;
 use crate::backups::{Backups, lock};
 use crate::calls::leading;
 use crate::error::{Result, refuse};

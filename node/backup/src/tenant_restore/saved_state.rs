@@ -46,7 +46,7 @@ pub async fn back_up_present_state(
     if before.is_empty() {
         return Ok(None);
     }
-    let shipped = backups.leading.ship_now(deadline).await;
+    let shipped = backups.ship_now(deadline).await;
     // A closed chain never reopens, so a chain that is open before and after the shipment has received the shipment.
     let Some(chain) = current_chains(serving)?.into_iter().rfind(|chain| before.contains(chain)) else {
         return Ok(None);

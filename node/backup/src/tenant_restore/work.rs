@@ -12,10 +12,11 @@ use coffer_keys::tenants::{drop_databases, mark_removed, no_tenant, require_encr
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DropDatabase, TenantRecord, TenantRestoreJob};
 use coffer_proto::v1::{RestoreTenantRequest, TenantRestore};
+use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_replica::{Deadline, PausePoint, ServiceError, Serving, propose_system};
 use coffer_storage::SystemKind;
 use coffer_storage::sequencer::{LAST_SWITCH, Switch};
-use tokio::time::{sleep, timeout_at};
+use tokio::time::timeout_at;
 
 use super::read::PastState;
 use super::saved_state::{back_up_present_state, current_chains};
@@ -46,28 +47,27 @@ struct Attempt<'a> {
     ordered_removed_ms: Option<i64>,
 }
 
-/// Runs the queued tenant restores one at a time. Between restores, frees the names of copies that were
-/// dropped.
-pub(crate) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> ! {
-    let mut changes = serving.engine.system().changes();
-    loop {
-        changes.mark_unchanged();
-        let forgotten = Box::pin(beside::forget_dropped(backups, serving)).await;
-        let jobs = queue::read(serving).map(|(jobs, _)| jobs).unwrap_or_default();
-        let step = match jobs.into_iter().find(queue::is_unfinished) {
-            Some(job) => Box::pin(Attempt::new(backups, serving, term, job).run()).await,
-            None if forgotten.is_err() => forgotten,
-            None => {
-                // The sender lives as long as this future.
-                drop(changes.changed().await);
-                continue;
-            }
-        };
-        if let Err(error) = step {
-            tracing::debug!(%error, "work on the restores of tenants failed and will be retried");
-            sleep(RETRY).await;
-        }
-    }
+/// Starts the background job that runs the queued tenant restores one at a time, for the leader of `term`.
+pub(crate) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) {
+    let job = Job::new("tenant_restores")
+        .wake_on(serving.engine.system().changes())
+        .retry_after(RETRY)
+        .sleep_through_backoff()
+        .stuck_after(Duration::from_hours(24));
+    jobs.start(job, (backups.clone(), serving.clone(), term), |(backups, serving, term)| {
+        Box::pin(step(backups, serving, *term))
+    });
+}
+
+/// Frees the names of copies that were dropped, and runs the next restore.
+async fn step(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u64) -> Step {
+    let forgotten = Box::pin(beside::forget_dropped(backups, serving)).await;
+    let (queued, _) = queue::read(serving)?;
+    let Some(job) = queued.into_iter().find(queue::is_unfinished) else {
+        return Ok(forgotten.map(|()| Next::OnWake)?);
+    };
+    Box::pin(Attempt::new(backups, serving, term, job).run()).await?;
+    Ok(Next::Now)
 }
 
 impl<'a> Attempt<'a> {

@@ -10,8 +10,8 @@ use std::time::Duration;
 use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, JobRecord, ReportBackupResponse};
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
 use coffer_storage::{Engine, LogHold};
-use tokio::time::sleep;
 use tokio_util::sync::DropGuard;
 
 use pace::Pace;
@@ -35,28 +35,34 @@ fn hold(record: &BackupRecord, shipped_index: u64, limits: &BackupLimits) -> Opt
     Some(LogHold { from: start.max(shipped_index) + 1, max_bytes: limits.hold_log })
 }
 
-/// Follows the record of the backups: keeps the unshipped log from being purged, and runs the job that is assigned to this member.
-pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> ! {
-    let own_id = backups.member.identity().member_id.0;
-    let mut changes = serving.engine.system().changes();
-    let mut shipped = backups.shipped_index.subscribe();
-    let mut running: Option<((u64, u32), DropGuard)> = None;
-    loop {
-        changes.mark_unchanged();
-        let shipped_index = *shipped.borrow_and_update();
-        if let Ok(record) = record::read(&serving.engine) {
-            serving.engine.log_archive().hold(hold(&record, shipped_index, &backups.limits));
-            let job = record.job.clone().filter(|job| job.member_id == own_id);
-            if running.as_ref().map(|(attempt, _)| *attempt) != job.as_ref().map(|job| (job.id, job.attempt))
-            {
-                running = job.map(|job| ((job.id, job.attempt), start(backups, serving, record, job)));
-            }
+/// Starts the background job that follows the record of the backups: it keeps the unshipped log from being purged, and runs the backup or
+/// the test that is assigned to this member.
+pub(crate) fn follow(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = Job::new("backup_worker")
+        .wake_on(serving.engine.system().changes())
+        .wake_on(backups.shipped_index.subscribe());
+    let worker = Worker { backups: backups.clone(), serving: serving.clone(), running: None };
+    jobs.start(job, worker, |worker| Box::pin(async { worker.step() }));
+}
+
+struct Worker {
+    backups: Arc<Backups>,
+    serving: Arc<Serving>,
+    /// The id and the attempt of the backup or test that this member runs, and the guard that cancels that attempt.
+    running: Option<((u64, u32), DropGuard)>,
+}
+
+impl Worker {
+    fn step(&mut self) -> Step {
+        let Self { backups, serving, running } = self;
+        let shipped_index = *backups.shipped_index.borrow();
+        let record = record::read(&serving.engine)?;
+        serving.engine.log_archive().hold(hold(&record, shipped_index, &backups.limits));
+        let job = record.job.clone().filter(|job| job.member_id == backups.member.identity().member_id.0);
+        if running.as_ref().map(|(attempt, _)| *attempt) != job.as_ref().map(|job| (job.id, job.attempt)) {
+            *running = job.map(|job| ((job.id, job.attempt), start(backups, serving, record, job)));
         }
-        // Both senders live as long as this future.
-        tokio::select! {
-            _ = changes.changed() => {}
-            _ = shipped.changed() => {}
-        }
+        Ok(Next::OnWake)
     }
 }
 
@@ -95,27 +101,30 @@ fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, j
     cancel.drop_guard()
 }
 
-/// Keeps the keys of the open chains in memory, so that a new leader needs no KMS to ship the log. Forgets the keys of closed chains.
-pub(crate) async fn keep_keys(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    let mut changes = serving.engine.system().changes();
-    loop {
-        changes.mark_unchanged();
-        let record = record::read(&serving.engine).unwrap_or_default();
-        let mut missing: Vec<u64> = open_chains(&record).map(|(chain, _)| chain.id).collect();
-        {
-            let mut chains = lock(&backups.chains);
-            chains.retain(|id, _| missing.contains(id));
-            missing.retain(|id| !chains.contains_key(id));
-        }
-        let backups = backups.clone();
-        // The newest chain comes first, because an older chain may be under a customer key that is gone.
-        let open = move || missing.iter().rev().try_for_each(|id| backups.chain(&record, *id).map(drop));
-        match blocking(open).await {
-            Ok(()) => drop(changes.changed().await),
-            Err(error) => {
-                tracing::debug!(%error, "failed to unwrap the key of an open backup chain; will retry");
-                sleep(KEY_RETRY).await;
-            }
-        }
+/// Starts the job that keeps the keys of the open chains in memory, so that a new leader needs no KMS to ship the log.
+pub(crate) fn keep_keys(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
+    let job = Job::new("backup_chain_keys").wake_on(serving.engine.system().changes());
+    jobs.start(
+        job.retry_after(KEY_RETRY).sleep_through_backoff(),
+        (backups.clone(), serving.clone()),
+        |(backups, serving)| Box::pin(update_keys(backups, serving)),
+    );
+}
+
+/// Unwraps the missing keys of open chains, and forgets the keys of closed chains.
+async fn update_keys(backups: &Arc<Backups>, serving: &Serving) -> Step {
+    let record = record::read(&serving.engine)?;
+    let mut missing: Vec<u64> = open_chains(&record).map(|(chain, _)| chain.id).collect();
+    {
+        let mut chains = lock(&backups.chains);
+        chains.retain(|id, _| missing.contains(id));
+        missing.retain(|id| !chains.contains_key(id));
     }
+    let backups = backups.clone();
+    // The newest chain comes first, because an older chain may be under a customer key that is gone.
+    let open = move || missing.iter().rev().try_for_each(|id| backups.chain(&record, *id).map(drop));
+    blocking(open)
+        .await
+        .map_err(|error| JobError::from(error).context("can't unwrap the key of an open chain"))?;
+    Ok(Next::OnWake)
 }

@@ -8,10 +8,11 @@ use coffer_access::Right;
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 use coffer_memory::{Account, Budget};
+use coffer_replica::jobs::{Job, Jobs, Next};
 use coffer_replica::{GivenUp, Refusal, RefusalKind, ServiceError};
 use coffer_storage::Engine;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::ended::Why;
@@ -58,28 +59,29 @@ pub struct Opened {
     pub given_up: GivenUp,
 }
 
+/// The state of the job that closes idle cursors. Closes all cursors when it is dropped.
+struct Reaper(Arc<Cursors>);
+
+impl Drop for Reaper {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 impl Cursors {
     /// A room for cursors within `limits`, whose memory counts in `budget`.
     pub fn new(limits: CursorLimits, budget: &Budget) -> Self {
         Self { open: Mutex::default(), limits, memory: budget.hold(0) }
     }
 
-    /// Closes cursors that were idle for too long, and all of them with `draining`. Ends with the room itself.
-    pub fn spawn_reaper(self: &Arc<Self>, draining: CancellationToken) {
-        let pause = (self.limits.max_idle / LOOKS).clamp(LOOK_BOUNDS.0, LOOK_BOUNDS.1);
-        let cursors = Arc::downgrade(self);
-        tokio::spawn(async move {
-            loop {
-                let is_over = tokio::select! {
-                    () = draining.cancelled() => true,
-                    () = sleep(pause) => false,
-                };
-                let Some(cursors) = cursors.upgrade() else { return };
-                if is_over {
-                    return cursors.close();
-                }
+    /// Starts the job that closes the cursors that were idle for too long, and all cursors when the job is stopped.
+    pub fn start_reaper(self: &Arc<Self>, jobs: &Jobs) {
+        jobs.start(Job::new("idle_cursors"), Reaper(self.clone()), |reaper| {
+            let cursors = &reaper.0;
+            Box::pin(async {
                 cursors.close_idle(Instant::now());
-            }
+                Ok(Next::After((cursors.limits.max_idle / LOOKS).clamp(LOOK_BOUNDS.0, LOOK_BOUNDS.1)))
+            })
         });
     }
 
@@ -547,7 +549,7 @@ mod tests {
         let draining = CancellationToken::new();
         draining.cancel();
         let id = open(&cursors, 1).unwrap();
-        cursors.spawn_reaper(draining);
+        cursors.start_reaper(coffer_replica::jobs::Runner::new(&draining).process());
         while !cursors.change(|open| open.is_closed) {
             tokio::task::yield_now().await;
         }

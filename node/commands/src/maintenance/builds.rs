@@ -1,11 +1,13 @@
 //! Continues index builds, a range of documents at a time.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
 use coffer_replica::{
     Deadline, LeaderHint, Refusal, ServiceError, Uncertainty, propose_system, refuse_unless_leader,
 };
@@ -22,42 +24,59 @@ const LONG_STEP: (u32, u64) = (8000, 8 << 20);
 /// How long nobody else must have written for that.
 const QUIET: Duration = Duration::from_millis(50);
 
-pub(super) async fn build_indexes(builds: &IndexBuilds, serving: &Serving) -> ! {
-    loop {
-        let mut last_index = serving.engine.databases().published_index();
+/// Starts the leader's job that continues index builds.
+pub(super) fn start(jobs: &Jobs, builds: &Arc<IndexBuilds>, serving: &Arc<Serving>) {
+    let job = Job::new("index_builds").wake_when(builds.clone(), |builds| Box::pin(builds.wanted()));
+    let builder = Builder { builds: builds.clone(), serving: serving.clone(), series: None };
+    jobs.start(job, builder, |builder| Box::pin(builder.step()));
+}
+
+struct Builder {
+    builds: Arc<IndexBuilds>,
+    serving: Arc<Serving>,
+    /// `None` unless the last step has built a stretch.
+    series: Option<Series>,
+}
+
+/// What consecutive steps have learned about other writers.
+struct Series {
+    /// The log index of the last step.
+    last_index: u64,
+    /// When a step last found that others had written.
+    others_wrote: Option<Instant>,
+    /// Whether the next step may be long.
+    is_alone: bool,
+}
+
+impl Builder {
+    /// Builds the next stretch of documents.
+    async fn step(&mut self) -> Step {
+        let serving = &self.serving;
         // The first step is short, and shows whether others write.
-        let mut is_alone = false;
-        let mut others_wrote = None;
+        let last_index = serving.engine.databases().published_index();
+        let mut series =
+            self.series.take().unwrap_or(Series { last_index, others_wrote: None, is_alone: false });
+        let idle = Next::After(poll_interval(serving));
         let catalogs = serving.engine.catalogs();
         // Rebuilds use only what all members know.
-        while let Some(mut stretch) =
-            catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild(serving.features()))
-        {
-            let began = Instant::now();
-            if is_alone {
-                (stretch.max_documents, stretch.max_bytes) = LONG_STEP;
-            }
-            match propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
-                Ok(result) => {
-                    if std::mem::replace(&mut last_index, result.applied_index) + 1 != result.applied_index {
-                        others_wrote = Some(Instant::now());
-                    }
-                    builds.note(result);
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "an index build step failed and will be retried");
-                    break;
-                }
-            }
-            is_alone = others_wrote.is_none_or(|then| then.elapsed() >= QUIET);
-            if !is_alone {
-                rest(began.elapsed()).await;
-            }
+        let due = catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild(serving.features()));
+        let Some(mut stretch) = due else { return Ok(idle) };
+        let began = Instant::now();
+        if series.is_alone {
+            (stretch.max_documents, stretch.max_bytes) = LONG_STEP;
         }
-        tokio::select! {
-            () = builds.wanted() => {}
-            () = sleep(poll_interval(serving)) => {}
+        let proposed = propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await;
+        let result = proposed.map_err(|error| JobError::from(error).then(idle))?;
+        if std::mem::replace(&mut series.last_index, result.applied_index) + 1 != result.applied_index {
+            series.others_wrote = Some(Instant::now());
         }
+        self.builds.note(result);
+        series.is_alone = series.others_wrote.is_none_or(|then| then.elapsed() >= QUIET);
+        if !series.is_alone {
+            rest(began.elapsed()).await;
+        }
+        self.series = Some(series);
+        Ok(Next::Now)
     }
 }
 

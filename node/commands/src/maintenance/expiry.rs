@@ -1,6 +1,7 @@
 //! Deletes documents whose time is over (`expireAfterSeconds`).
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bson::DateTime;
@@ -8,11 +9,11 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DeleteDocuments, IndexReference, ScanWindow};
 use coffer_replica::Serving;
+use coffer_replica::jobs::JobError;
 use coffer_replica::propose_system;
-use coffer_replica::scheduler::{Turn, WorkKind};
+use coffer_replica::scheduler::{Turn, Work};
 use coffer_storage::TtlIndex;
 use metrics::counter;
-use tokio::time::sleep;
 
 use super::{ENTRY_LIMIT, Openings, rest, with_engine};
 use crate::reply::collation_bytes;
@@ -27,21 +28,33 @@ const TURN: Duration = Duration::from_secs(1);
 /// What is left to delete in one database, for each of its TTL indexes. Empty before its first turn.
 type Deletions = VecDeque<DeleteDocuments>;
 
-pub(super) async fn delete_expired(serving: &Serving, openings: &Openings, interval: Duration) -> ! {
-    let list = || async {
-        sleep(interval).await;
+/// The leader's work that deletes expired documents, which it looks for every `interval`.
+pub(super) struct Expiry {
+    pub serving: Arc<Serving>,
+    pub openings: Arc<Openings>,
+    pub interval: Duration,
+}
+
+impl Work for Expiry {
+    type Target = DatabaseId;
+    type Rest = Deletions;
+
+    fn interval(&self) -> Duration {
+        self.interval
+    }
+
+    async fn list(&self) -> Result<Vec<DatabaseId>, JobError> {
         // What has expired since a restored moment stays until somebody has looked at it.
-        if !matches!(serving.engine.system().unaccepted_restore(), Ok(None)) {
-            return Vec::new();
+        if self.serving.engine.system().unaccepted_restore()?.is_some() {
+            return Ok(Vec::new());
         }
-        let Some(now_ms) = serving.trusted_now_ms() else { return Vec::new() };
-        let due = with_engine(serving, move |engine| Ok(engine.catalogs().databases_with_expiries(now_ms)));
-        due.await.unwrap_or_default()
-    };
-    serving
-        .scheduler
-        .run(WorkKind::Expiry, list, |database, left| take_turn(serving, openings, database, left))
-        .await
+        let Some(now_ms) = self.serving.trusted_now_ms() else { return Ok(Vec::new()) };
+        with_engine(&self.serving, move |engine| Ok(engine.catalogs().databases_with_expiries(now_ms))).await
+    }
+
+    async fn take_turn(&self, database: DatabaseId, left: Deletions) -> Result<Turn<Deletions>, JobError> {
+        take_turn(&self.serving, &self.openings, database, left).await
+    }
 }
 
 async fn take_turn(
@@ -49,25 +62,24 @@ async fn take_turn(
     openings: &Openings,
     database: DatabaseId,
     mut left: Deletions,
-) -> Turn<Deletions> {
+) -> Result<Turn<Deletions>, JobError> {
     openings.open_if_outdated(serving, database).await;
-    let Some(now_ms) = serving.trusted_now_ms() else { return Turn::Failed };
+    let now_ms = serving.trusted_now_ms().ok_or_else(|| JobError::interruption("the time is in doubt"))?;
     // Also in later turns: the tenant may have become idle again, and an index may have been dropped or changed meanwhile.
-    let due = with_engine(serving, move |engine| engine.catalogs().due_expiries(database, now_ms)).await;
-    let Some(indexes) = due else { return Turn::Failed };
+    let indexes =
+        with_engine(serving, move |engine| engine.catalogs().due_expiries(database, now_ms)).await?;
     let present: Deletions = indexes.iter().filter_map(|index| deletion(index, now_ms)).collect();
     left = if left.is_empty() { present } else { continued(left, &present) };
     let began = Instant::now();
-    let mut has_failed = false;
+    let mut failure = None;
     while began.elapsed() < TURN {
         let Some(mut action) = left.pop_front() else { break };
         let proposed = Instant::now();
         let result = match propose_system(serving, Action::Delete(action.clone()), ENTRY_LIMIT).await {
             Ok(result) => result,
             Err(error) => {
-                tracing::debug!(%error, "deleting expired documents failed and will be retried");
                 // An index that always fails must not keep the others of its database from expiring.
-                has_failed = true;
+                failure = Some(error);
                 continue;
             }
         };
@@ -80,9 +92,8 @@ async fn take_turn(
         }
     }
     match left.is_empty() {
-        true if has_failed => Turn::Failed,
-        true => Turn::Done,
-        false => Turn::More(left),
+        true => failure.map_or(Ok(Turn::Done), |error| Err(error.into())),
+        false => Ok(Turn::More(left)),
     }
 }
 

@@ -11,11 +11,13 @@ mod limits;
 mod openings;
 mod temporary;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{Boxed, Serving, raise_features};
+use coffer_replica::jobs::{JobError, Jobs, blocking};
+use coffer_replica::scheduler::WorkKind;
+use coffer_replica::{Serving, raise_features};
 use coffer_storage::{Engine, StorageError};
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use self::openings::Openings;
@@ -35,24 +37,21 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL_PER_DATABASE: Duration = Duration::from_millis(2);
 
-/// The work of the leader of `term`, until it is dropped. Expired documents are deleted every `expiry_interval`.
-pub fn work<'a>(
-    context: &'a Context,
-    serving: &'a Serving,
-    term: u64,
-    expiry_interval: Duration,
-) -> Boxed<'a, !> {
-    Box::pin(async move {
-        let openings = Openings::default();
-        tokio::select! {
-            never = raise_features(serving) => never,
-            never = builds::build_indexes(&context.index_builds, serving) => never,
-            never = expiry::delete_expired(serving, &openings, expiry_interval) => never,
-            never = limits::trim_events(serving, &openings) => never,
-            never = limits::evict(serving) => never,
-            never = temporary::drop_left_behind(&context.abandoned, serving, term) => never,
-        }
-    })
+/// Starts the jobs of the leader of `term`. Expired documents are deleted every `expiry_interval`.
+pub fn lead(jobs: &Jobs, context: &Context, serving: &Arc<Serving>, term: u64, expiry_interval: Duration) {
+    let openings = Arc::new(Openings::default());
+    let expiry =
+        expiry::Expiry { serving: serving.clone(), openings: openings.clone(), interval: expiry_interval };
+    serving.scheduler.start(jobs, WorkKind::Expiry, expiry);
+    serving.scheduler.start(
+        jobs,
+        WorkKind::Trimming,
+        limits::Trimming { serving: serving.clone(), openings },
+    );
+    raise_features(jobs, serving);
+    builds::start(jobs, &context.index_builds, serving);
+    limits::start_eviction(jobs, serving);
+    temporary::start(jobs, &context.abandoned, serving, term);
 }
 
 /// The pause between two looks for work. If all databases keep changing, the looks take about a hundredth of one processor.
@@ -60,13 +59,13 @@ fn poll_interval(serving: &Serving) -> Duration {
     POLL_INTERVAL.max(POLL_INTERVAL_PER_DATABASE * serving.engine.databases().count() as u32)
 }
 
-/// Runs work that blocks; `None` if it fails, or if the member is stopping. Such work is found again by the next look.
+/// Runs `work` on a thread that may block.
 async fn with_engine<T: Send + 'static>(
     serving: &Serving,
     work: impl FnOnce(&Engine) -> Result<T, StorageError> + Send + 'static,
-) -> Option<T> {
+) -> Result<T, JobError> {
     let engine = serving.engine.clone();
-    spawn_blocking(move || work(&engine)).await.ok()?.ok()
+    blocking(move || work(&engine)).await
 }
 
 /// Rests as long as the last entry took, so that half of the time is left to others.

@@ -30,7 +30,7 @@ impl Openings {
             }
             Ok(is_outdated)
         });
-        if is_outdated.await == Some(true) {
+        if matches!(is_outdated.await, Ok(true)) {
             self.in_turn(with_engine(serving, move |engine| engine.catalogs().open(database))).await;
         }
     }

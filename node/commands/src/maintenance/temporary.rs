@@ -3,11 +3,13 @@
 //! All entries of an `$out` have the same term. Temporary collections of earlier terms in the catalog are therefore
 //! abandoned, and are dropped.
 
+use std::sync::Arc;
+
 use coffer_proto::internal::v1::DropCollection;
 use coffer_proto::internal::v1::command::Action;
+use coffer_replica::jobs::{Failures, Job, Jobs, Next, Step};
 use coffer_replica::{Serving, propose_system};
 use coffer_storage::TEMPORARY_PREFIX;
-use tokio::time::sleep;
 
 use super::{ENTRY_LIMIT, poll_interval, with_engine};
 use crate::abandoned::AbandonedCollections;
@@ -22,20 +24,27 @@ fn term_of(name: &str) -> Option<u64> {
     name.strip_prefix(TEMPORARY_PREFIX)?.split_once('.')?.0.parse().ok()
 }
 
+/// Starts the job that drops the collections that are left behind, for the leader of `term`.
+pub(super) fn start(jobs: &Jobs, abandoned: &Arc<AbandonedCollections>, serving: &Arc<Serving>, term: u64) {
+    let job = Job::new("temporary_collections").first_after(poll_interval(serving));
+    jobs.start(job, (abandoned.clone(), serving.clone(), term), |(abandoned, serving, term)| {
+        Box::pin(drop_left_behind(abandoned, serving, *term))
+    });
+}
+
 /// Drops the collections of the terms before `term`, and the abandoned ones. The search never ends, because a tenant's
 /// database can be unlocked at any time.
-pub(super) async fn drop_left_behind(abandoned: &AbandonedCollections, serving: &Serving, term: u64) -> ! {
-    loop {
-        sleep(poll_interval(serving)).await;
-        let found = with_engine(serving, |engine| Ok(engine.catalogs().temporary_collections())).await;
-        for (database, name) in found.unwrap_or_default() {
-            if term_of(&name).is_some_and(|created| created < term) || abandoned.contains(&name) {
-                let collection = DropCollection { database_id: database.0, name };
-                // If the drop fails, the next round finds the collection again.
-                drop(propose_system(serving, Action::DropCollection(collection), ENTRY_LIMIT).await);
-            }
+async fn drop_left_behind(abandoned: &AbandonedCollections, serving: &Serving, term: u64) -> Step {
+    let mut failures = Failures::default();
+    for (database, name) in
+        with_engine(serving, |engine| Ok(engine.catalogs().temporary_collections())).await?
+    {
+        if term_of(&name).is_some_and(|created| created < term) || abandoned.contains(&name) {
+            let collection = DropCollection { database_id: database.0, name };
+            failures.note(propose_system(serving, Action::DropCollection(collection), ENTRY_LIMIT).await);
         }
     }
+    failures.then(Next::After(poll_interval(serving)))
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::v1::MemberUsage;
 use coffer_replica::Member;
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step, blocking};
 use coffer_storage::Engine;
 use metrics::gauge;
 use parking_lot::{Mutex, MutexGuard};
@@ -119,25 +120,24 @@ impl LoggedLines {
     }
 }
 
-/// The background work while a member serves.
-pub async fn work(monitor: &Monitor) -> ! {
+/// Starts the job that measures the disk, and forgets the statistics of dropped databases.
+pub fn start(jobs: &Jobs, monitor: &Arc<Monitor>) {
     // A rate needs the series before its first event.
     metrics::counter!(SLOW_OPERATIONS).increment(0);
-    loop {
-        if let Ok(serving) = monitor.member.serving() {
-            monitor.forget_dropped(&serving.engine);
-            let directory = serving.engine.databases().data_dir().to_owned();
-            drop(serving);
-            if let Ok(Ok(disk)) = tokio::task::spawn_blocking(move || rustix::fs::statvfs(directory)).await {
-                let usage = &mut lock(&monitor.usage).totals;
-                [usage.disk_bytes, usage.free_disk_bytes] =
-                    [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
-                gauge!(DISK_BYTES).set(usage.disk_bytes as f64);
-                gauge!(FREE_DISK_BYTES).set(usage.free_disk_bytes as f64);
-            }
-        }
-        tokio::time::sleep(PERIOD).await;
-    }
+    jobs.start(Job::new("usage").retry_after(PERIOD), monitor.clone(), |monitor| Box::pin(step(monitor)));
+}
+
+async fn step(monitor: &Monitor) -> Step {
+    let engine = monitor.member.serving()?.engine.clone();
+    monitor.forget_dropped(&engine);
+    let directory = engine.databases().data_dir().to_owned();
+    let disk = blocking(move || rustix::fs::statvfs(directory).map_err(JobError::new)).await?;
+    let usage = &mut lock(&monitor.usage).totals;
+    [usage.disk_bytes, usage.free_disk_bytes] =
+        [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
+    gauge!(DISK_BYTES).set(usage.disk_bytes as f64);
+    gauge!(FREE_DISK_BYTES).set(usage.free_disk_bytes as f64);
+    Ok(Next::After(PERIOD))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_memory::Consumer;
+use coffer_replica::jobs::{Job, Jobs, Next};
 use coffer_storage::{Engine, ReadSnapshot};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 /// MongoDB's default of `minSnapshotHistoryWindowInSeconds`.
 const KEPT: Duration = Duration::from_secs(300);
@@ -28,6 +27,15 @@ struct Kept {
     snapshot: Arc<ReadSnapshot>,
     taken: Instant,
     used: Instant,
+}
+
+/// The state of the job that releases old snapshots. Releases all snapshots when it is dropped.
+struct Reaper(Arc<KeptSnapshots>);
+
+impl Drop for Reaper {
+    fn drop(&mut self) {
+        self.0.kept().clear();
+    }
 }
 
 impl KeptSnapshots {
@@ -66,18 +74,13 @@ impl KeptSnapshots {
         snapshot
     }
 
-    /// Releases old ones, and all with `draining`.
-    pub(crate) fn spawn_reaper(self: &Arc<Self>, draining: CancellationToken) {
-        let snapshots = Arc::downgrade(self);
-        tokio::spawn(async move {
-            loop {
-                let is_over = draining.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_none();
-                let Some(snapshots) = snapshots.upgrade() else { return };
-                snapshots.kept().retain(|_, one| !is_over && one.taken.elapsed() < KEPT);
-                if is_over {
-                    return;
-                }
-            }
+    /// Starts the job that releases old snapshots, and all snapshots when the job is stopped.
+    pub(crate) fn start_reaper(self: &Arc<Self>, jobs: &Jobs) {
+        jobs.start(Job::new("old_snapshots"), Reaper(self.clone()), |reaper| {
+            Box::pin(async {
+                reaper.0.kept().retain(|_, one| one.taken.elapsed() < KEPT);
+                Ok(Next::After(POLL_INTERVAL))
+            })
         });
     }
 

@@ -22,6 +22,7 @@ use bson::{Binary, rawdoc};
 use bytes::Bytes;
 use coffer_document::ErrorCode;
 use coffer_memory::Budget;
+use coffer_replica::jobs::{Job, Next};
 use coffer_replica::{
     Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Serving, blocking, require,
     term_that_has_begun, wait_applied,
@@ -31,7 +32,7 @@ use coffer_storage::ReadSnapshot;
 use coffer_storage::transaction::{Isolation, Transaction};
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 pub(crate) use self::arguments::Step;
 pub use self::arguments::check_pipeline;
@@ -80,6 +81,27 @@ pub struct Transactions {
     default_isolation: parameter::Cached,
 }
 
+/// The state of the job that aborts transactions. Aborts all transactions when it is dropped.
+struct Reaper {
+    transactions: Arc<Transactions>,
+    member: Arc<Member>,
+}
+
+impl Reaper {
+    fn step(&self) -> Next {
+        let serving = self.member.serving().ok();
+        self.transactions.sessions().sweep(serving.as_deref().and_then(leading_term), self.member.limits());
+        serving.iter().for_each(|serving| serving.engine.transactions().forget_settled_writes());
+        Next::After(POLL_INTERVAL)
+    }
+}
+
+impl Drop for Reaper {
+    fn drop(&mut self) {
+        self.transactions.sessions().sweep(None, self.member.limits());
+    }
+}
+
 impl Transactions {
     pub(crate) fn new(limits: &Limits, memory: &Budget) -> Self {
         let totals = Arc::new(Totals::new(limits, memory));
@@ -91,25 +113,13 @@ impl Transactions {
         }
     }
 
-    /// Spawns the task that aborts transactions that can't continue, and all transactions when the member drains.
-    pub(crate) fn spawn_reaper(self: &Arc<Self>, member: &Arc<Member>) {
-        let transactions = Arc::downgrade(self);
-        let draining = member.draining().clone();
-        let member = Arc::downgrade(member);
-        tokio::spawn(async move {
-            loop {
-                let is_over = draining.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_none();
-                let (Some(transactions), Some(member)) = (transactions.upgrade(), member.upgrade()) else {
-                    return;
-                };
-                let serving = member.serving().ok().filter(|_| !is_over);
-                transactions.sessions().sweep(serving.as_deref().and_then(leading_term), member.limits());
-                serving.iter().for_each(|serving| serving.engine.transactions().forget_settled_writes());
-                if is_over {
-                    return;
-                }
-            }
-        });
+    /// Starts the job that aborts transactions that can't continue, and all transactions when the member drains.
+    pub(crate) fn start_reaper(self: &Arc<Self>, member: &Arc<Member>) {
+        let reaper = Reaper { transactions: self.clone(), member: member.clone() };
+        member
+            .runner()
+            .process()
+            .start(Job::new("stale_transactions"), reaper, |reaper| Box::pin(async { Ok(reaper.step()) }));
     }
 
     /// Starts the transaction `id` of `client`, and returns the first statement.

@@ -114,6 +114,8 @@ kinds! {
     DiskReserve "disk_reserve" true DiskReserve;
     /// Background work has waited too long; subject: the kind of work.
     WorkOverdue "work_overdue" false WorkOverdue;
+    /// A background job keeps failing, or is stuck in a step; subject: the job.
+    JobFailing "job_failing" false JobFailing;
     /// On a leader: the copy of the data to a member makes no progress; subject: that member.
     CopyStalled "copy_stalled" false CopyStalled;
     /// On a leader: a voter's disk hangs or is far slower than the others; subject: that member.

@@ -11,8 +11,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1 as pb;
+use coffer_replica::jobs::{Failures, Job, JobError, Jobs, Next, Step};
 use coffer_replica::system_records::{Expect, PutError, put, remove};
-use coffer_replica::{Ineligible, PausePoint, PeerCall, PeerCallError, Serving, hand_over};
+use coffer_replica::{PausePoint, PeerCall, PeerCallError, Serving, hand_over_to_best};
 use coffer_storage::SystemKind;
 use coffer_storage::raft::Raft;
 use prost::Message;
@@ -45,91 +46,77 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(5);
 /// An unchanged report is stored again after this time, so that the stored report's age is meaningful.
 const REPORT_AGE_MS: i64 = 3600 * 1000;
 
-/// Coordinates key operations for one term of this leader. The caller drops the future when the term ends.
-pub async fn coordinate(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> ! {
-    let _term = LeaderTermGuard(rotator);
-    let mut changes = serving.engine.system().changes();
-    loop {
-        changes.mark_unchanged();
-        let pause = run_cycle(rotator, serving).await;
-        tokio::time::sleep(MIN_PERIOD).await;
-        drop(tokio::time::timeout(pause, changes.changed()).await);
-    }
+/// Starts the job that coordinates key operations during one term of this leader. Drop the returned guard when the term's jobs have ended.
+#[must_use]
+pub fn coordinate(jobs: &Jobs, rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> impl Send + use<> {
+    let changes = serving.engine.system().changes();
+    let job = Job::new("key_operations").wake_on(changes).rest(MIN_PERIOD).retry_after(BUSY_PERIOD);
+    jobs.start(job, (rotator.clone(), serving.clone()), |(rotator, serving)| {
+        Box::pin(run_cycle(rotator, serving))
+    });
+    LeaderTermGuard(rotator.clone())
 }
 
 /// A guard that clears the leader's notices and the replica set's alerts when the term ends. The next leader takes over
 /// both.
-struct LeaderTermGuard<'a>(&'a Rotator);
+struct LeaderTermGuard(Arc<Rotator>);
 
-impl Drop for LeaderTermGuard<'_> {
+impl Drop for LeaderTermGuard {
     fn drop(&mut self) {
         self.0.show(Vec::new());
         self.0.keys.alerts.forget_set();
     }
 }
 
-/// Runs one cycle: observes all members, updates the alerts and records, and executes one decision. Returns the pause
-/// before the next cycle.
-async fn run_cycle(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Duration {
-    let observation = match observe(rotator, serving).await {
-        Ok(Some(observation)) => observation,
-        Ok(None) => return BUSY_PERIOD,
-        Err(error) => {
-            tracing::debug!(%error, "can't read the state of the members' keys now");
-            return BUSY_PERIOD;
-        }
-    };
+/// Runs one cycle: observes all members, updates the alerts and records, and executes one decision.
+async fn run_cycle(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Step {
+    let Some(observation) = observe(rotator, serving).await? else { return Ok(Next::After(BUSY_PERIOD)) };
+    let mut failures = Failures::default();
     raise(rotator, &observation.situation);
-    store_reports(&serving.raft, &observation).await;
-    if let Err(error) = audit::record_heads(serving, &rotator.keys.alerts, &observation.reports).await {
-        tracing::debug!(%error, "updating the audit log heads failed and will be retried");
-    }
-    store_alerts(rotator, serving, &observation).await;
+    store_reports(&serving.raft, &observation, &mut failures).await;
+    failures.note(audit::record_heads(serving, &rotator.keys.alerts, &observation.reports).await);
+    failures.note(store_alerts(rotator, serving, &observation).await);
     let decision = decide(&observation.situation);
     rotator.show(notices(&observation.situation));
     match decision {
         Decision::Finished => {
             serving.reach(PausePoint::KeyWorkFinished).await;
-            return IDLE_PERIOD;
+            return failures.then(Next::After(IDLE_PERIOD));
         }
         Decision::Wait => {}
         Decision::Store { targets, why } => {
             tracing::info!(why, "key operations changed");
-            store(&serving.raft, observation.targets, &targets).await;
+            failures.note(store(&serving.raft, observation.targets, &targets).await);
         }
         Decision::HandOver => {
-            let ineligible = Ineligible::known(&serving.engine, &serving.log);
             tracing::info!("transferring leadership, so that this member can restart");
-            if let Err(error) = hand_over(&serving.raft, None, &ineligible, HAND_OVER_LIMIT).await {
-                tracing::warn!(%error, "can't transfer leadership, although this member must restart");
-            }
+            failures.note(
+                hand_over_to_best(
+                    &rotator.member,
+                    &serving.raft,
+                    &serving.engine,
+                    &serving.log,
+                    HAND_OVER_LIMIT,
+                )
+                .await,
+            );
         }
         Decision::Order { member: id, work } => {
-            order(rotator, serving, &observation, id, work).await;
+            failures.note(order(rotator, serving, &observation, id, work).await);
             // The member may be done already, so the next order can follow at once.
-            return MIN_PERIOD;
+            return failures.then(Next::After(MIN_PERIOD));
         }
     }
-    BUSY_PERIOD
+    failures.then(Next::After(BUSY_PERIOD))
 }
 
-/// Replaces the stored targets, unless they have changed since the revision `seen` was read. Returns whether the write
-/// succeeded.
-async fn store(raft: &Raft, seen: Expect, targets: &crate::rotation::KeyTargets) -> bool {
-    let kind = SystemKind::Targets.number();
-    match put(raft, kind, ONLY, seen, targets.encode(), WRITE_LIMIT).await {
-        Ok(_) => true,
-        // A concurrent request, or a lost leadership: the next cycle handles it.
-        Err(PutError::Conflict { .. } | PutError::NotLeader(_)) => false,
-        Err(error) => {
-            tracing::warn!(%error, "can't write the key operations");
-            false
-        }
-    }
+/// Replaces the stored targets, unless they have changed since the revision `seen` was read.
+async fn store(raft: &Raft, seen: Expect, targets: &crate::rotation::KeyTargets) -> Result<u64, PutError> {
+    put(raft, SystemKind::Targets.number(), ONLY, seen, targets.encode(), WRITE_LIMIT).await
 }
 
 /// Stores the members' changed reports, and deletes the reports of removed members.
-async fn store_reports(raft: &Raft, observation: &Observation) {
+async fn store_reports(raft: &Raft, observation: &Observation, failures: &mut Failures) {
     let kind = SystemKind::MemberKeys.number();
     for report in &observation.reports {
         let report = kept(report);
@@ -143,21 +130,20 @@ async fn store_reports(raft: &Raft, observation: &Observation) {
             continue;
         }
         let id = report.member_id.to_string();
-        if let Err(error) = put(raft, kind, &id, Expect::Anything, report.encode_to_vec(), WRITE_LIMIT).await
-        {
-            tracing::debug!(member = report.member_id, %error, "can't store the member's report");
-        }
+        failures.note(put(raft, kind, &id, Expect::Anything, report.encode_to_vec(), WRITE_LIMIT).await);
     }
     let members: BTreeSet<u64> = observation.situation.members.iter().map(|member| member.id).collect();
     for gone in observation.stored.keys().filter(|id| !members.contains(id)) {
-        if let Err(error) = remove(raft, kind, &gone.to_string(), Expect::Anything, WRITE_LIMIT).await {
-            tracing::debug!(member = gone, %error, "can't remove the report of a removed member; retrying later");
-        }
+        failures.note(remove(raft, kind, &gone.to_string(), Expect::Anything, WRITE_LIMIT).await);
     }
 }
 
 /// Updates the records of alerts from the members' reports.
-async fn store_alerts(rotator: &Rotator, serving: &Serving, observation: &Observation) {
+async fn store_alerts(
+    rotator: &Rotator,
+    serving: &Serving,
+    observation: &Observation,
+) -> Result<(), PutError> {
     let situation = &observation.situation;
     let mut reports = observation.reports.clone();
     // The leader's report predates the alerts that this cycle has raised, so read the leader's alerts again.
@@ -165,9 +151,7 @@ async fn store_alerts(rotator: &Rotator, serving: &Serving, observation: &Observ
         own.alerts = rotator.keys.alerts.open();
     }
     let members: BTreeSet<u64> = situation.members.iter().map(|member| member.id).collect();
-    if let Err(error) = alerts::keep(serving, situation.leader, &members, &reports).await {
-        tracing::debug!(%error, "updating the alerts failed and will be retried");
-    }
+    alerts::keep(serving, situation.leader, &members, &reports).await
 }
 
 /// Records in the targets that the member `id` gets an order, and then sends the order. Sends nothing if the write
@@ -178,12 +162,12 @@ async fn order(
     observation: &Observation,
     id: u64,
     work: Work,
-) {
+) -> Result<(), JobError> {
     let situation = &observation.situation;
     let mut targets = situation.targets.clone();
     targets.record_order(id, matches!(work, Work::Encryption { .. }));
-    if targets != situation.targets && !store(&serving.raft, observation.targets, &targets).await {
-        return;
+    if targets != situation.targets {
+        store(&serving.raft, observation.targets, &targets).await?;
     }
     let order = pb::KeyWorkOrder {
         term: observation.term,
@@ -204,9 +188,12 @@ async fn order(
         Err(PeerCallError::Refused(status)) => refused(rotator, id, status.message().to_owned()),
         // The outcome is unknown. The member's next report shows whether the order was executed.
         Err(error) => {
-            tracing::warn!(member = id, %error, "a member did not answer an order to update its keys")
+            return Err(JobError::new(format_args!(
+                "member {id} did not answer an order to update its keys: {error}"
+            )));
         }
     }
+    Ok(())
 }
 
 fn refused(rotator: &Rotator, id: u64, text: String) {

@@ -11,6 +11,7 @@ use coffer_proto::internal::v1::{
     EncryptionWork, KeyWorkOrder, KeyWorkResult, MasterWork, ReportKeysRequest, SettingsRecord,
 };
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step, blocking};
 use tokio::time::{Instant, timeout_at};
 
 use super::Rotator;
@@ -173,7 +174,8 @@ async fn rotate_master_key(
         "rotating the master key"
     );
     access.rewrapped(rotation.wrap);
-    rotate_log_key(rotator, serving, rotation.version).await;
+    // After a failure, the job of `complete_rotations` tries again, and reports the error.
+    drop(rotate_log_key(rotator, serving, rotation.version).await);
     Ok(Ending::Done)
 }
 
@@ -192,47 +194,44 @@ async fn rewrap(keys: &Keys, serving: &Serving) -> Result<Ending, WorkRefused> {
 }
 
 /// Rotates the Raft log's key, as every new master key requires. The existing log is rewritten in the background.
-async fn rotate_log_key(rotator: &Rotator, serving: &Serving, master: KeyVersion) {
+async fn rotate_log_key(rotator: &Rotator, serving: &Serving, master: KeyVersion) -> Result<(), JobError> {
     let engine = serving.engine.clone();
-    let asked = tokio::task::spawn_blocking(move || engine.keys().request_raft_rotation()).await;
-    let error = match asked {
-        Ok(Ok(())) => return rotator.log_key().made(master),
-        Ok(Err(error)) => error.to_string(),
-        Err(error) => error.to_string(),
-    };
-    rotator.log_key().failed(master);
-    tracing::warn!(error, "rotating the log's key failed and will be retried");
+    let asked = blocking(move || engine.keys().request_raft_rotation()).await;
+    if asked.is_ok() {
+        rotator.log_key().made(master)
+    } else {
+        rotator.log_key().failed(master)
+    }
+    asked.map_err(|error| error.context("can't rotate the log's key"))
 }
 
-/// Completes this member's rotations that were interrupted by an error, a timeout or the end of the process. Runs until
-/// the future is dropped.
-pub async fn complete_rotations(rotator: &Rotator) -> ! {
-    let Ok(serving) = rotator.member.serving() else { std::future::pending().await };
-    let mut changes = serving.engine.system().changes();
-    loop {
-        changes.mark_unchanged();
-        complete_rotation(rotator, &serving).await;
-        tokio::time::sleep(MIN_PERIOD).await;
-        drop(tokio::time::timeout(IDLE_PERIOD, changes.changed()).await);
-    }
+/// Starts the job that completes this member's rotations that were interrupted by an error, a timeout or the end of the process.
+pub fn complete_rotations(jobs: &Jobs, rotator: &Arc<Rotator>, serving: &Arc<Serving>) {
+    let changes = serving.engine.system().changes();
+    let job = Job::new("interrupted_rotations").wake_on(changes).rest(MIN_PERIOD).retry_after(IDLE_PERIOD);
+    jobs.start(job, (rotator.clone(), serving.clone()), |(rotator, serving)| {
+        Box::pin(complete_rotation(rotator, serving))
+    });
 }
 
 /// Points the key monitor at the master key's current wrap, and rotates the Raft log's key if that key is older than
 /// the master key.
-async fn complete_rotation(rotator: &Rotator, serving: &Serving) {
+async fn complete_rotation(rotator: &Rotator, serving: &Serving) -> Step {
+    let next = Next::After(IDLE_PERIOD);
     if rotator.worker.percent().is_some() {
         // A running operation performs these steps itself.
-        return;
+        return Ok(next);
     }
     if let Some(wrap) = serving.keyring.wrap_info() {
         rotator.keys.access.rewrapped(wrap);
     }
     let report = serving.keyring.report();
-    let (Some(master), Some(log)) = (report.masters.last(), report.raft.last()) else { return };
+    let (Some(master), Some(log)) = (report.masters.last(), report.raft.last()) else { return Ok(next) };
     if rotator.log_key().is_due(master.version, log.created < master.created) {
         tracing::info!("the log's key is older than the master key: rotating it too");
-        rotate_log_key(rotator, serving, master.version).await;
+        rotate_log_key(rotator, serving, master.version).await?;
     }
+    Ok(next)
 }
 
 async fn rotate_database_key(serving: &Serving, database_id: u64, round: u64) -> Result<Ending, WorkRefused> {

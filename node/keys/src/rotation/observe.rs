@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord, ReportKeysRequest, SettingsRecord};
+use coffer_replica::jobs::JobError;
 use coffer_replica::system_records::Expect;
 use coffer_replica::{Deadline, LeaderHint, PeerCall, ServiceError, Serving, linearize};
 use coffer_storage::raft::wire::WireError;
@@ -54,6 +55,17 @@ pub(super) enum ObserveError {
     /// A blocking task has panicked, or the runtime is shutting down.
     #[error("{0}")]
     Task(#[from] tokio::task::JoinError),
+}
+
+impl From<ObserveError> for JobError {
+    fn from(error: ObserveError) -> Self {
+        match error {
+            ObserveError::Service(error) => error.into(),
+            ObserveError::Storage(error) => error.into(),
+            ObserveError::Record(error) => Self::new(error),
+            ObserveError::Task(error) => error.into(),
+        }
+    }
 }
 
 /// The system records on which key operations depend.

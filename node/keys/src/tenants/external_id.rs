@@ -9,6 +9,7 @@
 //! - Only the leader checks, so only the leader has the alert.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_aws::{ExternalIdCheck, check_external_id};
@@ -16,6 +17,7 @@ use coffer_keyring::TenantId;
 use coffer_keyring::kms::{IamArn, KeyName, KmsError, KmsErrorClass, PROBE_LIMIT};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Failures, Job, JobError, Jobs, Next, Step};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::store;
@@ -100,29 +102,47 @@ pub(super) async fn recheck(keys: &Keys, serving: &Serving, tenant: &TenantRecor
     Ok(())
 }
 
-/// Checks each tenant's role once when the leader's term begins or the role is new, and then daily. `interval` is the probe interval.
-pub(super) async fn recheck_in_turn(keys: &Keys, serving: &Serving, interval: Duration) -> ! {
-    let _term = AlertsOfTerm(keys);
-    let mut schedule = Schedule::default();
-    loop {
-        let next_batch = sleep(interval);
-        if let Ok(records) = store::read(serving) {
-            let in_use = records
-                .all()
-                .map(|(tenant, _)| tenant)
-                .filter(|tenant| tenant.key_version > 0 && !store::is_gone(tenant));
-            let tenants: HashMap<TenantId, &TenantRecord> = in_use
-                .filter(|tenant| role_of(tenant).is_some())
-                .map(|tenant| (TenantId(tenant.id), tenant))
-                .collect();
-            end_alerts(keys, |id| !tenants.contains_key(&id));
-            for tenant in schedule.due(&tenants, Instant::now()) {
-                sleep(interval / CHECKS_PER_INTERVAL).await;
-                let result = recheck(keys, serving, tenant).await;
-                schedule.note(tenant, Instant::now() + interval * intervals_after(&result));
-            }
+/// Starts the leader's job that checks each tenant's role once when the term begins or the role is new, and then daily. `interval` is the
+/// probe interval.
+pub(super) fn recheck_in_turn(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>, interval: Duration) {
+    let checks =
+        RoleChecks { keys: keys.clone(), serving: serving.clone(), interval, schedule: Schedule::default() };
+    jobs.start(Job::new("tenant_roles").stuck_after(Duration::from_hours(1)), checks, |checks| {
+        Box::pin(checks.step())
+    });
+}
+
+/// The state of the job that checks the tenants' roles.
+struct RoleChecks {
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
+    interval: Duration,
+    schedule: Schedule,
+}
+
+impl RoleChecks {
+    /// Checks the roles that are due in this interval.
+    async fn step(&mut self) -> Step {
+        let (began, interval) = (Instant::now(), self.interval);
+        let records = store::read(&self.serving)?;
+        let tenants: HashMap<TenantId, &TenantRecord> = records
+            .all()
+            .map(|(tenant, _)| (TenantId(tenant.id), tenant))
+            .filter(|(_, tenant)| {
+                tenant.key_version > 0 && !store::is_gone(tenant) && role_of(tenant).is_some()
+            })
+            .collect();
+        end_alerts(&self.keys, |id| !tenants.contains_key(&id));
+        let mut failures = Failures::default();
+        for tenant in self.schedule.due(&tenants, began) {
+            sleep(interval / CHECKS_PER_INTERVAL).await;
+            let result = recheck(&self.keys, &self.serving, tenant).await;
+            self.schedule.note(tenant, Instant::now() + interval * intervals_after(&result));
+            // The monitor of the tenant's key uses the same role, and raises the alerts.
+            failures
+                .note_tenant(&tenant.name, result.map_err(|error| JobError::new(error).alerted_elsewhere()));
         }
-        next_batch.await;
+        failures.then(Next::After(interval.saturating_sub(began.elapsed())))
     }
 }
 
@@ -188,11 +208,9 @@ fn end_alerts(keys: &Keys, is_over: impl Fn(TenantId) -> bool) {
 }
 
 /// Ends this member's alerts about roles when its term as leader ends. The next leader raises its own alerts.
-struct AlertsOfTerm<'a>(&'a Keys);
-
-impl Drop for AlertsOfTerm<'_> {
+impl Drop for RoleChecks {
     fn drop(&mut self) {
-        end_alerts(self.0, |_| true);
+        end_alerts(&self.keys, |_| true);
     }
 }
 

@@ -1,50 +1,44 @@
 //! The work that a leader does for tenants during its term: converting the databases that are older than their tenant, probing the
 //! keys of idle tenants, and checking that tenants' roles require their external IDs.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use coffer_keyring::TenantId;
-use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{ConversionSecret, ConvertDatabase, TenantRecord};
 use coffer_proto::v1::TenantState;
-use coffer_replica::scheduler::WorkKind;
+use coffer_replica::jobs::{Failures, Job, Jobs, Next, Step};
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Boxed, PausePoint, ServiceError, Serving, propose_system};
+use coffer_replica::{PausePoint, ServiceError, Serving, propose_system};
 use coffer_storage::Feature;
 use coffer_verdict::Policy;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 
 use super::create::random;
 use super::external_id::recheck_in_turn;
+use super::idle::rewrap_idle;
 use super::peer_news::PEER_INTERVAL;
 use super::remove::note_converted;
 use super::report::list;
-use super::roster::wake_idle_in_turn;
 use super::store;
 use crate::Keys;
 
-/// Does the leader's work until the returned future is dropped. A step that fails is tried again.
-pub fn lead<'a>(keys: &'a Keys, serving: &'a Serving, policy: Policy) -> Boxed<'a, !> {
-    let maintain = async move {
-        loop {
-            sleep(PEER_INTERVAL.min(policy.interval)).await;
-            maintain_records(keys, serving).await;
-        }
-    };
-    let rewrap = wake_idle_in_turn(keys, serving, policy, WorkKind::Rewrap, |tenant| {
-        tenant.key_version > 0 && tenant.key != MANAGED_KEY
+/// Starts the leader's jobs for the keys of tenants.
+pub fn lead(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) {
+    let pause = PEER_INTERVAL.min(policy.interval);
+    let job = Job::new("tenant_conversions").first_after(pause);
+    jobs.start(job, (keys.clone(), serving.clone(), pause), |(keys, serving, pause)| {
+        Box::pin(maintain_records(keys, serving, *pause))
     });
-    Box::pin(async move {
-        tokio::select! {
-            never = maintain => never,
-            never = rewrap => never,
-            never = recheck_in_turn(keys, serving, policy.interval) => never,
-        }
-    })
+    rewrap_idle(jobs, keys, serving, policy.interval);
+    recheck_in_turn(jobs, keys, serving, policy.interval);
 }
 
-async fn maintain_records(keys: &Keys, serving: &Serving) {
-    let Ok(records) = store::read(serving) else { return };
+/// Advances conversions, and deletes the records that release 0.2.0 has left. The next step is due after `pause`.
+async fn maintain_records(keys: &Keys, serving: &Serving, pause: Duration) -> Step {
+    let records = store::read(serving)?;
+    let mut failures = Failures::default();
     for (tenant, revision) in records.with_history() {
         let result = if tenant.is_converting && !tenant.is_removed {
             advance_conversion(keys, serving, tenant, *revision).await
@@ -57,10 +51,9 @@ async fn maintain_records(keys: &Keys, serving: &Serving) {
         } else {
             continue;
         };
-        if let Err(error) = result {
-            tracing::debug!(tenant = tenant.name, %error, "work for a tenant failed and will be retried");
-        }
+        failures.note_tenant(&tenant.name, result);
     }
+    failures.then(Next::After(pause))
 }
 
 /// Release 0.2.0 keeps the record of a removed tenant only while writes to its databases can be retried.

@@ -1,5 +1,5 @@
 //! Keeps this member's databases healthy: scrubs the files of all databases, and repairs tenants' databases from peers.
-//! Neither task needs a tenant's key, so idle and locked tenants are covered too.
+//! Neither job needs a tenant's key, so idle and locked tenants are covered too.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::help::HelpCode;
+use coffer_replica::Serving;
 use coffer_replica::help::hint;
-use coffer_replica::scheduler::{Rounds, Turn, WorkKind};
-use coffer_replica::{Boxed, Serving};
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
+use coffer_replica::scheduler::{Rounds, Turn, Work, WorkKind};
 use coffer_storage::{DamagedDatabase, Engine, ScrubFile};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::image_transfer::repair_from;
 use super::{SCRUBBED_BYTES, TENANT_REPAIRS, store};
@@ -46,66 +47,91 @@ struct Attempts {
     next: Instant,
 }
 
-/// Scrubs and repairs while the member serves.
-pub fn keep_healthy(keys: &Keys, policy: ScrubPolicy) -> Boxed<'_, !> {
-    Box::pin(async move {
-        let Ok(serving) = &keys.member.serving() else { std::future::pending().await };
-        tokio::select! {
-            never = scrub(serving, policy) => never,
-            never = repair_damaged(keys, serving) => never,
-        }
-    })
+/// Starts the jobs that scrub and repair.
+pub fn keep_healthy(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>, policy: ScrubPolicy) {
+    if !policy.interval.is_zero() {
+        let scrub = Scrub { engine: serving.engine.clone(), policy, rounds: Rounds::begin() };
+        serving.scheduler.start(jobs, WorkKind::Scrub, scrub);
+    }
+    // A step transfers a whole database.
+    let job = Job::new("tenant_repairs")
+        .wake_when(serving.engine.clone(), |engine| Box::pin(async { engine.repairs().changed().await }))
+        .stuck_after(Duration::from_hours(24));
+    let repairer = Repairer { keys: keys.clone(), serving: serving.clone(), history: HashMap::new() };
+    jobs.start(job, repairer, |repairer| Box::pin(repairer.step()));
 }
 
-async fn scrub(serving: &Serving, policy: ScrubPolicy) -> ! {
-    if policy.interval.is_zero() {
-        std::future::pending().await
+/// The work that verifies the files of all databases.
+struct Scrub {
+    engine: Arc<Engine>,
+    policy: ScrubPolicy,
+    rounds: Rounds,
+}
+
+impl Work for Scrub {
+    type Target = DatabaseId;
+    type Rest = Vec<ScrubFile>;
+
+    fn interval(&self) -> Duration {
+        self.policy.interval.min(LIST_INTERVAL)
     }
-    let engine = &serving.engine;
-    let rounds = Rounds::begin();
-    let list = || async {
-        sleep(policy.interval.min(LIST_INTERVAL)).await;
-        rounds.due(policy.interval, engine.repairs().databases_to_scrub())
-    };
-    // Verify a single file per turn, so that a large database doesn't delay the other databases.
-    let verify_one = |id: DatabaseId, mut files: Vec<ScrubFile>| async move {
+
+    async fn list(&self) -> Result<Vec<DatabaseId>, JobError> {
+        Ok(self.rounds.due(self.policy.interval, self.engine.repairs().databases_to_scrub()))
+    }
+
+    /// Verifies a single file, so that a large database doesn't delay the other databases.
+    async fn take_turn(
+        &self,
+        id: DatabaseId,
+        mut files: Vec<ScrubFile>,
+    ) -> Result<Turn<Self::Rest>, JobError> {
         if files.is_empty() {
-            files = with_engine(engine, move |engine| engine.repairs().files_to_scrub(id)).await;
+            files = with_engine(&self.engine, move |engine| engine.repairs().files_to_scrub(id)).await;
         }
         if let Some(file) = files.pop() {
-            let bytes = with_engine(engine, move |engine| engine.repairs().scrub(&file)).await;
+            let bytes = with_engine(&self.engine, move |engine| engine.repairs().scrub(&file)).await;
             metrics::counter!(SCRUBBED_BYTES).increment(bytes);
-            sleep(Duration::from_secs_f64(bytes.max(MIN_FILE_BYTES) as f64 / policy.bandwidth as f64)).await;
+            sleep(Duration::from_secs_f64(bytes.max(MIN_FILE_BYTES) as f64 / self.policy.bandwidth as f64))
+                .await;
         }
-        if files.is_empty() { Turn::Done } else { Turn::More(files) }
-    };
-    serving.scheduler.run(WorkKind::Scrub, list, verify_one).await
+        Ok(if files.is_empty() { Turn::Done } else { Turn::More(files) })
+    }
 }
 
-/// Repairs one database at a time.
-async fn repair_damaged(keys: &Keys, serving: &Arc<Serving>) -> ! {
-    let repairs = serving.engine.repairs();
-    let mut history = HashMap::<DatabaseId, Attempts>::new();
-    loop {
+/// The state of the job that repairs one database at a time.
+struct Repairer {
+    keys: Arc<Keys>,
+    serving: Arc<Serving>,
+    history: HashMap<DatabaseId, Attempts>,
+}
+
+impl Repairer {
+    async fn step(&mut self) -> Step {
+        let Self { keys, serving, history } = self;
+        let repairs = serving.engine.repairs();
         with_engine(&serving.engine, |engine| engine.repairs().isolate()).await;
         history.retain(|_, attempts| attempts.next.elapsed() < FORGET_AFTER);
         let now = Instant::now();
         let due_at =
             |database: &DamagedDatabase| history.get(&database.id).map_or(now, |attempts| attempts.next);
         let damaged = repairs.damaged().into_iter().map(|database| (due_at(&database), database));
-        match damaged.min_by_key(|(due, _)| *due) {
-            None => repairs.changed().await,
-            Some((due, _)) if due > now => drop(timeout_at(due, repairs.changed()).await),
-            Some((_, database)) => {
-                let count = history.get(&database.id).map_or(0, |attempts| attempts.count);
-                attempt(keys, serving, &database, count).await;
-                let pause = MIN_PAUSE.saturating_mul(2_u32.saturating_pow(count)).min(MAX_PAUSE);
-                history.insert(
-                    database.id,
-                    Attempts { count: count.saturating_add(1), next: Instant::now() + pause },
-                );
-            }
+        let Some((due, database)) = damaged.min_by_key(|(due, _)| *due) else { return Ok(Next::OnWake) };
+        if due <= now {
+            let count = history.get(&database.id).map_or(0, |attempts| attempts.count);
+            attempt(keys, serving, &database, count).await;
+            let pause = MIN_PAUSE.saturating_mul(2_u32.saturating_pow(count)).min(MAX_PAUSE);
+            history.insert(
+                database.id,
+                Attempts { count: count.saturating_add(1), next: Instant::now() + pause },
+            );
         }
+        let next = Next::After(due - now);
+        if repairs.damaged().iter().any(|still| still.id == database.id) {
+            let text = format!("database {} is still damaged", database.id);
+            return Err(JobError::new(text).alerted_elsewhere().then(next));
+        }
+        Ok(next)
     }
 }
 

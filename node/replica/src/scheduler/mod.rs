@@ -12,14 +12,17 @@ mod rounds;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 pub use self::rounds::Rounds;
+use crate::Boxed;
+use crate::jobs::{Failures, Job, JobError, Jobs, Next, Step};
 
 /// A kind of background work. Each kind has its own queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +46,7 @@ impl WorkKind {
     pub const ALL: [Self; 6] =
         [Self::Expiry, Self::Trimming, Self::Comparison, Self::Scrub, Self::Rewrap, Self::Recheck];
 
-    /// The name of this kind of work in metrics and alerts.
+    /// The name of this kind of work in metrics and alerts, which is also the name of its job.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Expiry => "expiry",
@@ -80,15 +83,39 @@ pub enum Turn<R> {
     Done,
     /// Work remains. The target goes to the back of the queue, and its next turn gets this value.
     More(R),
-    /// The turn failed. The target starts over if the next listing contains it again, and is forgotten otherwise.
-    Failed,
+}
+
+/// One kind of work for many targets.
+pub trait Work: Send + Sync + 'static {
+    /// A database or a tenant.
+    type Target: Ord + Copy + Send + Sync;
+    /// What a target's turn passes on to the target's next turn. The first turn gets the default value.
+    type Rest: Default + Send;
+
+    /// The time between two listings.
+    fn interval(&self) -> Duration;
+
+    /// The time before the first listing.
+    fn first_delay(&self) -> Duration {
+        self.interval()
+    }
+
+    /// Lists the targets that are due.
+    fn list(&self) -> impl Future<Output = Result<Vec<Self::Target>, JobError>> + Send;
+
+    /// Runs one turn for `target`. After an error, the target starts over if the next listing contains it again, and is forgotten otherwise.
+    fn take_turn(
+        &self,
+        target: Self::Target,
+        rest: Self::Rest,
+    ) -> impl Future<Output = Result<Turn<Self::Rest>, JobError>> + Send;
 }
 
 /// Runs the background work of one member, and tracks how overdue each kind of work is.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Scheduler {
     /// For each kind of work with unfinished targets, when the oldest of them was first listed.
-    oldest: Mutex<BTreeMap<WorkKind, Instant>>,
+    oldest: Arc<Mutex<BTreeMap<WorkKind, Instant>>>,
 }
 
 impl Scheduler {
@@ -97,41 +124,78 @@ impl Scheduler {
         self.oldest.lock().get(&kind).map_or(Duration::ZERO, Instant::elapsed)
     }
 
-    /// Runs one kind of work until the returned future is dropped.
-    ///
-    /// `list` is called in a loop: it should sleep until the next check, and then return the targets that are due.
-    /// `work` runs one turn for a target. Its second argument is the value from the target's previous [`Turn::More`],
-    /// or `R::default()` in the first turn.
-    pub async fn run<T: Ord + Copy, R: Default, L: Future<Output = Vec<T>>, W: Future<Output = Turn<R>>>(
-        &self,
-        kind: WorkKind,
-        list: impl Fn() -> L,
-        work: impl Fn(T, R) -> W,
-    ) -> ! {
-        let mut queue = Queue::new(self, kind);
-        let mut listing = pin!(list());
-        let mut running = FuturesUnordered::new();
-        loop {
-            while running.len() < kind.concurrency()
-                && let Some((target, rest)) = queue.turns.pop_front()
-            {
-                running.push(work(target, rest).map(move |turn| (target, turn)));
+    /// Starts the job that does `work`, which is of `kind`.
+    pub fn start<W: Work>(&self, jobs: &Jobs, kind: WorkKind, work: W) {
+        let job = Job::new(kind.name()).first_after(work.first_delay()).stuck_after(kind.alert_after());
+        let queue = Queue::new(self.clone(), kind);
+        let turns = Turns { work: Arc::new(work), queue, running: FuturesUnordered::new() };
+        jobs.start(job, turns, |turns| Box::pin(turns.step()));
+    }
+}
+
+/// A target, and how its turn has ended.
+type EndedTurn<W> = (<W as Work>::Target, Result<Turn<<W as Work>::Rest>, JobError>);
+
+/// The state of the job for one kind of work.
+struct Turns<W: Work> {
+    work: Arc<W>,
+    queue: Queue<W::Target, W::Rest>,
+    /// The turns that have begun. A turn can span several steps.
+    running: FuturesUnordered<Boxed<'static, EndedTurn<W>>>,
+}
+
+impl<W: Work> Turns<W> {
+    /// Lists the targets, and runs turns until the queue is empty or the next listing is due. The step goes on until a turn has ended,
+    /// so that a turn that hangs shows as a step that hangs.
+    async fn step(&mut self) -> Step {
+        let work = self.work.clone();
+        let mut failures = Failures::default();
+        let mut has_turn_ended = false;
+        while !has_turn_ended {
+            let mut listing = pin!(work.list());
+            let due = loop {
+                tokio::select! {
+                    due = &mut listing => break due,
+                    Some(ended) = self.next_ended_turn() => failures.note(ended),
+                };
+                has_turn_ended = true;
+            };
+            if let Some(due) = failures.note(due) {
+                self.queue.add(due);
+                self.queue.publish();
             }
-            tokio::select! {
-                due = &mut listing => {
-                    queue.add(due);
-                    listing.set(list());
-                }
-                Some((target, turn)) = running.next() => queue.end_turn(target, turn),
+            let next_listing = Instant::now() + work.interval();
+            while let Ok(ended) = timeout_at(next_listing, self.next_ended_turn()).await {
+                let Some(ended) = ended else {
+                    return failures.then(Next::After(next_listing - Instant::now()));
+                };
+                failures.note(ended);
+                has_turn_ended = true;
             }
-            queue.publish();
         }
+        failures.then(Next::Now)
+    }
+
+    /// Begins as many turns as may run, and waits until one has ended; `None` if the queue is empty. Cancelling this wait loses no turn.
+    async fn next_ended_turn(&mut self) -> Option<Result<(), JobError>> {
+        while self.running.len() < self.queue.kind.concurrency()
+            && let Some((target, rest)) = self.queue.turns.pop_front()
+        {
+            let work = self.work.clone();
+            self.running.push(Box::pin(async move { (target, work.take_turn(target, rest).await) }));
+        }
+        let (target, turn) = self.running.next().await?;
+        let ended = turn.map(|turn| self.queue.end_turn(target, turn));
+        self.queue.failed.extend(ended.is_err().then_some(target));
+        self.queue.publish();
+        // A target that keeps failing raises `work_overdue`.
+        Some(ended.map_err(JobError::alerted_elsewhere))
     }
 }
 
 /// The unfinished targets of one kind of work.
-struct Queue<'a, T, R> {
-    scheduler: &'a Scheduler,
+struct Queue<T, R> {
+    scheduler: Scheduler,
     kind: WorkKind,
     /// When each unfinished target was first listed, whether it now waits, runs or has failed.
     since: BTreeMap<T, Instant>,
@@ -143,8 +207,8 @@ struct Queue<'a, T, R> {
     failed: BTreeSet<T>,
 }
 
-impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
-    fn new(scheduler: &'a Scheduler, kind: WorkKind) -> Self {
+impl<T: Ord + Copy, R: Default> Queue<T, R> {
+    fn new(scheduler: Scheduler, kind: WorkKind) -> Self {
         Self {
             scheduler,
             kind,
@@ -175,7 +239,7 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
         }
     }
 
-    /// Forgets `target`, queues it again or marks it as failed, depending on how its turn has ended.
+    /// Forgets `target` or queues it again, depending on how its turn has ended.
     fn end_turn(&mut self, target: T, turn: Turn<R>) {
         match turn {
             Turn::Done => {
@@ -184,7 +248,6 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
                 }
             }
             Turn::More(rest) => self.turns.push_back((target, rest)),
-            Turn::Failed => _ = self.failed.insert(target),
         }
     }
 
@@ -200,7 +263,7 @@ impl<'a, T: Ord + Copy, R: Default> Queue<'a, T, R> {
 
 /// Clears the overdue time. The work of a leader is dropped when its term ends, and must not stay overdue on that
 /// member.
-impl<T, R> Drop for Queue<'_, T, R> {
+impl<T, R> Drop for Queue<T, R> {
     fn drop(&mut self) {
         self.scheduler.oldest.lock().remove(&self.kind);
     }
@@ -208,53 +271,68 @@ impl<T, R> Drop for Queue<'_, T, R> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{sleep, timeout};
+    use tokio::time::sleep;
+    use tokio_util::sync::CancellationToken;
 
     use super::*;
+    use crate::jobs::Runner;
 
     const SECOND: Duration = Duration::from_secs(1);
+    const ENDLESS: u32 = 0;
+    const FAILING: u32 = 1;
+
+    /// Work for the targets in the set, of which each takes a second.
+    struct Undone(Arc<Mutex<BTreeSet<u32>>>);
+
+    impl Work for Undone {
+        type Target = u32;
+        type Rest = ();
+
+        fn interval(&self) -> Duration {
+            10 * SECOND
+        }
+
+        async fn list(&self) -> Result<Vec<u32>, JobError> {
+            Ok(Vec::from_iter(self.0.lock().clone()))
+        }
+
+        async fn take_turn(&self, target: u32, (): ()) -> Result<Turn<()>, JobError> {
+            sleep(SECOND).await;
+            match target {
+                ENDLESS if self.0.lock().contains(&ENDLESS) => Ok(Turn::More(())),
+                FAILING => Err(JobError::new("unreadable")),
+                _ => {
+                    self.0.lock().remove(&target);
+                    Ok(Turn::Done)
+                }
+            }
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn endless_and_failing_targets_hold_up_no_other_and_show_as_overdue() {
-        const ENDLESS: u32 = 0;
-        const FAILING: u32 = 1;
+        let runner = Runner::new(&CancellationToken::new());
         let scheduler = Scheduler::default();
-        let undone = Mutex::new(BTreeSet::from_iter(0..100));
-        let list = || async {
-            sleep(10 * SECOND).await;
-            Vec::from_iter(undone.lock().clone())
-        };
-        let work = |target: u32, earlier_turns: u32| {
-            let undone = &undone;
-            async move {
-                sleep(SECOND).await;
-                match target {
-                    ENDLESS if undone.lock().contains(&ENDLESS) => Turn::More(earlier_turns + 1),
-                    FAILING => Turn::Failed,
-                    _ => {
-                        undone.lock().remove(&target);
-                        Turn::Done
-                    }
-                }
-            }
-        };
-        let mut running = Box::pin(scheduler.run(WorkKind::Scrub, list, work));
-        timeout(130 * SECOND, &mut running).await.unwrap_err();
+        let undone = Arc::new(Mutex::new(BTreeSet::from_iter(0..100)));
+        scheduler.start(runner.serving(), WorkKind::Scrub, Undone(undone.clone()));
+        sleep(130 * SECOND).await;
         assert_eq!(*undone.lock(), [ENDLESS, FAILING].into());
         assert_eq!(scheduler.overdue(WorkKind::Scrub), 120 * SECOND);
         assert_eq!(scheduler.overdue(WorkKind::Expiry), Duration::ZERO);
 
         undone.lock().remove(&ENDLESS);
-        timeout(30 * SECOND, &mut running).await.unwrap_err();
+        sleep(30 * SECOND).await;
         assert_eq!(scheduler.overdue(WorkKind::Scrub), 150 * SECOND, "failures don't restart the clock");
+        assert_eq!(runner.report("scrub").unwrap().failure().unwrap().1, "unreadable");
         undone.lock().clear();
-        timeout(30 * SECOND, &mut running).await.unwrap_err();
+        sleep(30 * SECOND).await;
         assert_eq!(scheduler.overdue(WorkKind::Scrub), Duration::ZERO);
 
         undone.lock().insert(ENDLESS);
-        timeout(30 * SECOND, &mut running).await.unwrap_err();
+        sleep(30 * SECOND).await;
         assert!(scheduler.overdue(WorkKind::Scrub) > Duration::ZERO);
-        drop(running);
+        runner.serving().stop();
+        runner.serving().ended().await;
         assert_eq!(scheduler.overdue(WorkKind::Scrub), Duration::ZERO);
     }
 }

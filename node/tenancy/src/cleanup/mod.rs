@@ -19,6 +19,7 @@ use coffer_backup::ledger::{self, Ledger, is_in_use};
 use coffer_keys::tenants::{Survey, store};
 use coffer_proto::internal::v1::{PlaceRecord, TenantRecord};
 use coffer_proto::v1::KeyPlaceKind;
+use coffer_replica::jobs::{Failures, JobError, Step};
 use coffer_replica::system_records::{self, Expect};
 use coffer_replica::{PausePoint, ServiceError, Serving};
 use coffer_storage::{SHREDDING_ORDER, SystemKind};
@@ -27,7 +28,7 @@ use self::machine::{Event, Phase, pending_places, phase, shredding_index};
 pub use self::restored::{PastTenant, inherit_cleanup};
 use self::stores::awaits_soft_delete;
 pub(crate) use self::stores::unreadable_settings_caveat;
-use crate::{next_round, note_failure};
+use crate::{NEXT_ROUND, managed_records};
 
 /// The pause before the stores are swept again for a tenant. The pause grows with the time since the first sweep.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
@@ -36,39 +37,26 @@ const MAX_PAUSE: Duration = Duration::from_mins(15);
 /// The most tenants in one sweep. The outcomes of a sweep are recorded only at its end.
 const TENANTS_PER_SWEEP: usize = 64;
 
-/// Starts cleanups, orders the members to shred former keys, and applies attestations. Never returns.
-pub(crate) async fn on_members(backups: &Backups, serving: &Serving) -> ! {
-    loop {
-        let records = next_round(serving).await;
-        // Keep only the tenants with work. Holding the snapshot of all records would keep erased keys in
-        // memory, which delays the shredding.
-        let has_work = |tenant: &TenantRecord| !matches!(phase(tenant), Phase::Idle | Phase::Complete);
-        let unfinished =
-            Vec::from_iter(records.with_history().filter(|(tenant, _)| has_work(tenant)).cloned());
-        drop(records);
-        if let Err(error) = follow_members(backups, serving, &unfinished).await {
-            crate::failures::note("*", &error);
-        }
-    }
-}
-
-/// One round of [`on_members`] for the tenants whose cleanups are `unfinished`.
-async fn follow_members(
-    backups: &Backups,
-    serving: &Serving,
-    unfinished: &[(TenantRecord, u64)],
-) -> Result<(), ServiceError> {
+/// Starts cleanups, orders the members to shred former keys, and applies attestations.
+pub(crate) async fn on_members(backups: &Backups, serving: &Serving) -> Step {
+    let Some(records) = managed_records(serving)? else { return Ok(NEXT_ROUND) };
+    // Keep only the tenants with work. Holding the snapshot of all records would keep erased keys in
+    // memory, which delays the shredding.
+    let has_work = |tenant: &TenantRecord| !matches!(phase(tenant), Phase::Idle | Phase::Complete);
+    let unfinished = Vec::from_iter(records.with_history().filter(|(tenant, _)| has_work(tenant)).cloned());
+    drop(records);
     let latest_index = unfinished.iter().filter_map(|(tenant, _)| shredding_index(tenant)).max();
     set_shredding_order(serving, latest_index).await?;
     if unfinished.is_empty() {
-        return Ok(());
+        return Ok(NEXT_ROUND);
     }
     let ledger = ledger::update(backups, serving).await?;
     let shredded = match latest_index {
         Some(_) => Survey::of_members(&backups.keys, serving).await.shredded_indexes(),
         None => BTreeMap::new(),
     };
-    for (tenant, revision) in unfinished {
+    let mut failures = Failures::default();
+    for (tenant, revision) in &unfinished {
         let event = match phase(tenant) {
             Phase::Converted => Event::ConversionEnded { last_chain: last_backup_id(serving)? },
             // The log entry that ordered the cleanup couldn't contain its own index, so the record's revision
@@ -76,9 +64,9 @@ async fn follow_members(
             Phase::Ordered => Event::Started { log_index: *revision, last_job: last_backup_id(serving)? },
             _ => Event::MembersReported(&shredded),
         };
-        note_failure(tenant, commit(backups, serving, &ledger, tenant, event).await);
+        failures.note_tenant(&tenant.name, commit(backups, serving, &ledger, tenant, event).await);
     }
-    Ok(())
+    failures.then(NEXT_ROUND)
 }
 
 /// Makes sure that the members are ordered to shred up to `log_index` at least. With `None`, withdraws the order.
@@ -162,53 +150,55 @@ struct Backoff {
     next: Instant,
 }
 
-/// Sweeps the backup stores for each cleanup that still waits for a store, with a backoff per cleanup. Never
-/// returns.
-pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> ! {
-    let mut backoffs = HashMap::<Option<CleanupId>, Backoff>::new();
-    let mut ledger_revision = 0;
-    loop {
-        let records = next_round(serving).await;
-        let awaits_stores = |tenant: &TenantRecord| {
-            matches!(phase(tenant), Phase::Sealing | Phase::Destroying)
-                && store::progress(tenant).is_some_and(|progress| progress.backups_ms == 0)
-        };
-        let mut due =
-            Vec::from_iter(records.with_history().filter(|(tenant, _)| awaits_stores(tenant)).cloned());
-        drop(records);
-        backoffs =
-            due.iter().filter_map(|(tenant, _)| backoffs.remove_entry(&CleanupId::of(tenant))).collect();
-        if due.is_empty() {
-            continue;
-        }
-        // Skip this round if the ledger can't be read or stored. `on_members` logs that failure.
-        let Ok(ledger) = ledger::update(backups, serving).await else { continue };
-        // Retry at once after a change of the ledger, because a new attestation can unblock the sweep of a
-        // predecessor's store.
-        if std::mem::replace(&mut ledger_revision, ledger.revision()) != ledger.revision() {
-            backoffs.clear();
-        }
-        let now = Instant::now();
-        due.retain(|(tenant, _)| {
-            backoffs.get(&CleanupId::of(tenant)).is_none_or(|backoff| backoff.next <= now)
-        });
-        due.truncate(TENANTS_PER_SWEEP);
-        if due.is_empty() {
-            continue;
-        }
-        let mut outcomes = sweep(backups, serving, &ledger, &due).await;
-        serving.reach(PausePoint::BackupKeysDestroyed).await;
-        for (tenant, _) in &due {
-            let backoff = backoffs.entry(CleanupId::of(tenant)).or_insert(Backoff { first: now, next: now });
-            backoff.next = Instant::now() + (backoff.first.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE);
-            let outcomes = outcomes.remove(&tenant.id).unwrap_or_default();
-            warn_of_new_obstacles(tenant, &outcomes);
-            note_failure(
-                tenant,
-                commit(backups, serving, &ledger, tenant, Event::StoresSwept(&outcomes)).await,
-            );
-        }
+/// What [`in_backups`] remembers between its steps.
+#[derive(Default)]
+pub(crate) struct Sweeps {
+    backoffs: HashMap<Option<CleanupId>, Backoff>,
+    ledger_revision: u64,
+}
+
+/// Sweeps the backup stores for each cleanup that still waits for a store, with a backoff per cleanup.
+pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving, sweeps: &mut Sweeps) -> Step {
+    let Sweeps { backoffs, ledger_revision } = sweeps;
+    let Some(records) = managed_records(serving)? else { return Ok(NEXT_ROUND) };
+    let awaits_stores = |tenant: &TenantRecord| {
+        matches!(phase(tenant), Phase::Sealing | Phase::Destroying)
+            && store::progress(tenant).is_some_and(|progress| progress.backups_ms == 0)
+    };
+    let mut due = Vec::from_iter(records.with_history().filter(|(tenant, _)| awaits_stores(tenant)).cloned());
+    drop(records);
+    *backoffs = due.iter().filter_map(|(tenant, _)| backoffs.remove_entry(&CleanupId::of(tenant))).collect();
+    if due.is_empty() {
+        return Ok(NEXT_ROUND);
     }
+    // The job that keeps the ledger raises the alert for this failure.
+    let ledger =
+        ledger::update(backups, serving).await.map_err(|error| JobError::from(error).alerted_elsewhere())?;
+    // Retry at once after a change of the ledger, because a new attestation can unblock the sweep of a
+    // predecessor's store.
+    if std::mem::replace(ledger_revision, ledger.revision()) != ledger.revision() {
+        backoffs.clear();
+    }
+    let now = Instant::now();
+    due.retain(|(tenant, _)| backoffs.get(&CleanupId::of(tenant)).is_none_or(|backoff| backoff.next <= now));
+    due.truncate(TENANTS_PER_SWEEP);
+    if due.is_empty() {
+        return Ok(NEXT_ROUND);
+    }
+    let mut outcomes = sweep(backups, serving, &ledger, &due).await;
+    serving.reach(PausePoint::BackupKeysDestroyed).await;
+    let mut failures = Failures::default();
+    for (tenant, _) in &due {
+        let backoff = backoffs.entry(CleanupId::of(tenant)).or_insert(Backoff { first: now, next: now });
+        backoff.next = Instant::now() + (backoff.first.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE);
+        let outcomes = outcomes.remove(&tenant.id).unwrap_or_default();
+        warn_of_new_obstacles(tenant, &outcomes);
+        failures.note_tenant(
+            &tenant.name,
+            commit(backups, serving, &ledger, tenant, Event::StoresSwept(&outcomes)).await,
+        );
+    }
+    failures.then(NEXT_ROUND)
 }
 
 /// Does the next step for `tenants` in each store that they wait for: first in the stores in use, and then in each former store.

@@ -3,6 +3,7 @@
 mod clocks;
 mod features;
 mod floors;
+mod loops;
 mod manifests;
 mod rooms;
 mod sources;

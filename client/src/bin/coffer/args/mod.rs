@@ -107,7 +107,11 @@ pub struct Global {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Show the state, role, replication lag and key status of every member, including sealed ones.
-    Status,
+    Status {
+        /// Also list each member's background jobs, with the last success and the last error of each.
+        #[arg(long)]
+        jobs: bool,
+    },
     /// Manage the customer key (CMK): settings, standby key, Regions, IAM role and policies.
     #[command(subcommand)]
     Kms(Kms),
@@ -441,7 +445,7 @@ pub enum Member {
     FinishUpgrade,
     /// Transfer leadership to another member.
     TransferLeader {
-        /// The new leader's id [default: the most up-to-date voter].
+        /// The new leader's id [default: the voter that can serve the most].
         id: Option<u64>,
     },
     /// Confirm that the members' clocks are right after they have jumped. They must agree with this machine's clock.
@@ -491,7 +495,7 @@ mod tests {
         let (_, command) =
             recipe.lines().find(|line| line.starts_with("HEALTHCHECK")).unwrap().split_once("CMD ").unwrap();
         let command: Vec<String> = serde_json::from_str(command).unwrap();
-        assert_matches!(Args::try_parse_from(command).unwrap().command, Command::Status);
+        assert_matches!(Args::try_parse_from(command).unwrap().command, Command::Status { jobs: false });
     }
 
     #[test]

@@ -125,7 +125,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
     let mut context = Context::new(&args.global, timeout)?;
     let cx = &mut context;
     match args.command {
-        Command::Status => status::run(cx).await,
+        Command::Status { jobs } => status::run(cx, jobs).await,
         Command::Kms(kms) => kms::run(cx, kms).await,
         Command::Keys(args) => keys::run(cx, args).await,
         Command::Encryption(args) => encryption::run(cx, args).await,

@@ -1,5 +1,6 @@
 //! The service `coffer.v1.Admin`.
 
+mod jobs;
 mod keys;
 mod status;
 
@@ -84,7 +85,8 @@ impl AdminService {
     async fn hand_over(&self, request: Request<v1::TransferLeaderRequest>) -> Result<u64, ServiceError> {
         let deadline = self.deadline(&request)?;
         let to = request.get_ref().to;
-        let run = move |serving| async move { transfer(serving, to, deadline).await };
+        let member = self.member.clone();
+        let run = move |serving: Arc<Serving>| async move { transfer(&member, &serving, to, deadline).await };
         self.change(&deadline, run).await
     }
 
@@ -127,7 +129,7 @@ impl AdminService {
         let member = self.member.clone();
         let run = move |serving: Arc<Serving>| async move {
             ledger::note_leaving_member(&member, &serving, id, &deadline).await?;
-            let members = membership::remove(serving.clone(), id, deadline).await?;
+            let members = membership::remove(&member, serving.clone(), id, deadline).await?;
             ledger::try_noting_departures(&member, &serving).await;
             Ok(members)
         };
@@ -212,6 +214,13 @@ impl Admin for AdminService {
             Ok(coffer_proto::message!(v1::SetMemberAddressesResponse { members }))
         })
         .await
+    }
+
+    async fn list_jobs(
+        &self,
+        _: Request<v1::ListJobsRequest>,
+    ) -> Result<Response<v1::ListJobsResponse>, Status> {
+        observed("ListJobs", async { Ok(jobs::list(&self.member)) }).await
     }
 
     async fn finish_upgrade(

@@ -42,6 +42,7 @@ pub fn status(rotator: &Rotator, usage: Usage) -> v1::StatusResponse {
         write_latencies,
         ..v1::StatusResponse::default()
     };
+    status.warnings.extend(super::jobs::warning(member));
     if let Some(log) = member.log() {
         status.flushed_index = log.flushed().map_or(0, |id| id.index);
         status.last_log_index = log.last_log_id().map_or(0, |id| id.index);

@@ -1,6 +1,7 @@
 //! `coffer status`: one row per member, including unreachable and sealed ones, and their access to the customer key.
 
 mod foundings;
+mod jobs;
 mod json;
 mod key_rows;
 mod member_rows;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 
 pub use self::foundings::is_rival;
 use self::json::to_json;
+use super::reach::now_ms;
 use super::{Context, no_service};
 use crate::failure::Failure;
 use crate::table::counted;
@@ -26,8 +28,8 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Exits with status 3 if no member is serving, if the replica set has no leader that a majority confirms, or if the
-/// members belong to more than one founding.
-pub async fn run(cx: &mut Context) -> Result<(), Failure> {
+/// members belong to more than one founding. `with_jobs` adds each member's background jobs.
+pub async fn run(cx: &mut Context, with_jobs: bool) -> Result<(), Failure> {
     let began = Instant::now();
     let admin = cx.client.admin();
     let mut reports = admin.status_all().await;
@@ -46,13 +48,21 @@ pub async fn run(cx: &mut Context) -> Result<(), Failure> {
         }
         member
     };
-    let json: Vec<Value> = reports.iter().map(with_founding).collect();
+    let mut json: Vec<Value> = reports.iter().map(with_founding).collect();
+    let mut job_tables = String::new();
+    if with_jobs {
+        for (member, listed) in json.iter_mut().zip(jobs::of_members(&admin, &reports).await) {
+            let Some(listed) = listed else { continue };
+            listed.add_to_json(member);
+            job_tables += &listed.render(now_ms());
+        }
+    }
     if let Some(conflict) = foundings::conflict(&admin, &reports) {
         // The summary of one replica set and its leader would be misleading.
         cx.output.print(member_rows::table(&reports, &[], committed), &json!({ "members": json }))?;
         return Err(Failure::Unreachable(conflict));
     }
-    cx.output.print(render(&reports, committed), &json!({ "members": json }))?;
+    cx.output.print(render(&reports, committed) + &job_tables, &json!({ "members": json }))?;
     if lacks_leader(&reports) {
         return Err(Failure::Unreachable(
             "there is no leader that a majority confirms, so writes fail (CK0063)".to_owned(),
