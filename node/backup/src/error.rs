@@ -57,9 +57,11 @@ impl From<BackupError> for JobError {
             BackupError::Service(error) => error.into(),
             BackupError::Storage(error) => error.into(),
             BackupError::Archive(ArchiveError::Cancelled) => Self::interruption(error),
-            // The alerts about the customer key and `backup_delayed` report these causes.
-            BackupError::Archive(ArchiveError::Kms { .. }) => Self::new(error).alerted_elsewhere(),
-            _ if error.is_outage() => Self::new(error).alerted_elsewhere(),
+            // The alerts about the customer key, `backup_delayed` and `backup_damaged` report these causes.
+            BackupError::Archive(ArchiveError::Kms { .. } | ArchiveError::Store { .. }) => {
+                Self::new(error).alerted_elsewhere()
+            }
+            _ if error.is_outage() || error.is_damage() => Self::new(error).alerted_elsewhere(),
             BackupError::Archive(_) | BackupError::Differs(_) => Self::new(error),
         }
     }

@@ -8,6 +8,7 @@ use coffer_memory::Consumer;
 use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::OPENING_LIMIT;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
 
 use crate::context::Context;
@@ -61,19 +62,24 @@ pub(crate) async fn opened(
 pub fn end_work_of_locked(jobs: &Jobs, context: &Context, serving: &Serving) {
     // The job rests, because a start unlocks thousands of databases, one after the other.
     let job = Job::new("locked_tenants").wake_on(serving.engine.tenants().changes()).rest(POLL_INTERVAL / 10);
-    jobs.start(job, context.clone(), |context| Box::pin(async { end_work(context) }));
+    jobs.start(job, context.clone(), |context| Box::pin(end_work(context)));
 }
 
-fn end_work(context: &Context) -> Step {
-    let serving = context.member.serving()?;
-    if serving.engine.tenants().exist() {
-        context.open_cursors.end_databases(|name| serving.engine.tenants().is_shut(name));
-        context.transactions.abort_locked();
-        let databases = serving.engine.databases();
-        context.index_builds.forget_failures(|id| {
-            databases.is_locked(DatabaseId(id)) || databases.name(DatabaseId(id)).is_none()
-        });
-        context.monitor.forget_dropped(&serving.engine);
+async fn end_work(context: &Context) -> Step {
+    let engine = context.member.serving()?.engine.clone();
+    if engine.tenants().exist() {
+        let context = context.clone();
+        // The last cursor or transaction of a database closes the database's files.
+        spawn_blocking(move || {
+            context.open_cursors.end_databases(|name| engine.tenants().is_shut(name));
+            context.transactions.abort_locked();
+            let databases = engine.databases();
+            context.index_builds.forget_failures(|id| {
+                databases.is_locked(DatabaseId(id)) || databases.name(DatabaseId(id)).is_none()
+            });
+            context.monitor.forget_dropped(&engine);
+        })
+        .await?;
     }
     Ok(Next::After(POLL_INTERVAL))
 }

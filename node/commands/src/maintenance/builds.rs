@@ -14,7 +14,7 @@ use coffer_replica::{
 use coffer_storage::{IndexSummary, StorageError};
 use tokio::time::{sleep, timeout_at};
 
-use super::{ENTRY_LIMIT, POLL_INTERVAL, poll_interval, rest};
+use super::{ENTRY_LIMIT, POLL_INTERVAL, poll_interval, rest, with_engine};
 use crate::context::Context;
 use crate::index_builds::IndexBuilds;
 
@@ -57,10 +57,13 @@ impl Builder {
         let mut series =
             self.series.take().unwrap_or(Series { last_index, others_wrote: None, is_alone: false });
         let idle = Next::After(poll_interval(serving));
-        let catalogs = serving.engine.catalogs();
         // Rebuilds use only what all members know.
-        let due = catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild(serving.features()));
-        let Some(mut stretch) = due else { return Ok(idle) };
+        let features = serving.features();
+        let due = with_engine(serving, move |engine| {
+            let catalogs = engine.catalogs();
+            Ok(catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild(features)))
+        });
+        let Some(mut stretch) = due.await? else { return Ok(idle) };
         let began = Instant::now();
         if series.is_alone {
             (stretch.max_documents, stretch.max_bytes) = LONG_STEP;

@@ -127,11 +127,14 @@ pub fn start(jobs: &Jobs, monitor: &Arc<Monitor>) {
     jobs.start(Job::new("usage").retry_after(PERIOD), monitor.clone(), |monitor| Box::pin(step(monitor)));
 }
 
-async fn step(monitor: &Monitor) -> Step {
+async fn step(monitor: &Arc<Monitor>) -> Step {
     let engine = monitor.member.serving()?.engine.clone();
-    monitor.forget_dropped(&engine);
-    let directory = engine.databases().data_dir().to_owned();
-    let disk = blocking(move || rustix::fs::statvfs(directory).map_err(JobError::new)).await?;
+    let shared = monitor.clone();
+    let disk = blocking(move || {
+        shared.forget_dropped(&engine);
+        rustix::fs::statvfs(engine.databases().data_dir()).map_err(JobError::new)
+    });
+    let disk = disk.await?;
     let usage = &mut lock(&monitor.usage).totals;
     [usage.disk_bytes, usage.free_disk_bytes] =
         [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));

@@ -67,7 +67,7 @@ impl MemberJobs {
         };
         let since = |ms: i64| span((now_ms.saturating_sub(ms) / 1000).try_into().unwrap_or(0));
         let ago = |ms: i64| (ms != 0).then(|| format!("{} ago", since(ms)));
-        let mut rows = table(&["job", "kind", "state", "last success", "last error"], &[]);
+        let mut rows = table(&["JOB", "KIND", "STATE", "LAST SUCCESS", "LAST ERROR"], &[]);
         for job in jobs {
             let state = match job.state.as_str() {
                 "failing" => format!("FAILING for {}", since(job.failing_since_ms)),
