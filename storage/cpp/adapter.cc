@@ -30,7 +30,8 @@ IOStatus ToStatus(const CofferStatus& s) {
   const Slice message(s.message, s.len);
   switch (s.code) {
     case kCofferNotFound:
-      return IOStatus::NotFound(message);
+      // Never NotFound, which RocksDB's reads pass on as "no such key".
+      return IOStatus::PathNotFound(message);
     case kCofferCorruption:
       return IOStatus::Corruption(message);
     case kCofferNoSpace:
@@ -51,6 +52,13 @@ struct Call : CofferStatus {
     len = 0;
   }
   IOStatus Done() const { return ToStatus(*this); }
+  // For FileExists and GetChildren, the only calls from which RocksDB expects
+  // NotFound. Unlike in RocksDB's own file system, a path that may not be
+  // accessed is an error, so that its database isn't taken for a new one.
+  IOStatus DoneOrNotFound() const {
+    if (code != kCofferNotFound) return Done();
+    return IOStatus::NotFound(Slice(message, len));
+  }
 };
 
 class CofferSequentialFile : public FSSequentialFile {
@@ -319,7 +327,7 @@ class CofferFileSystem : public FileSystem {
     Call call;
     CofferMeta meta{};
     table_->metadata(fs_, Bytes(path), &meta, &call);
-    return call.Done();
+    return call.DoneOrNotFound();
   }
 
   IOStatus GetChildren(const std::string& path, const IOOptions&,
@@ -328,7 +336,7 @@ class CofferFileSystem : public FileSystem {
     Call call;
     result->clear();
     table_->list(fs_, Bytes(path), result, PushName, &call);
-    return call.Done();
+    return call.DoneOrNotFound();
   }
 
   // The base class's GetChildrenFileAttributes calls GetFileSize for each

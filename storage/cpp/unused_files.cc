@@ -110,7 +110,7 @@ class DatabaseFileSystem : public FileSystemWrapper {
                              IODebugContext* debug) override {
     if (!IsOptionsFile(path)) return target()->NewSequentialFile(path, options, result, debug);
     const std::lock_guard lock(mutex_);
-    if (!new_options_) return IOStatus::NotFound(path);
+    if (!new_options_) return IOStatus::PathNotFound(path);
     *result = std::make_unique<MemoryReader>(std::move(new_options_));
     return IOStatus::OK();
   }

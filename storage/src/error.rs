@@ -10,6 +10,9 @@ use crate::{
     raft_types::wire::WireError,
 };
 
+/// How the message of RocksDB's status `PathNotFound` begins. RocksDB's C interface reports a status only by its message.
+const PATH_NOT_FOUND: &str = "IO error: No such file or directory";
+
 /// An error of the storage layer.
 ///
 /// [`StorageError::document_error`] is `Some` exactly if the request is refused. No variant contains a key, a value or
@@ -126,6 +129,7 @@ impl StorageError {
         match self {
             Self::Engine { source, .. } => {
                 matches!(source.kind(), rocksdb::ErrorKind::Corruption | rocksdb::ErrorKind::NotFound)
+                    || source.as_ref().starts_with(PATH_NOT_FOUND)
             }
             Self::EncryptedFs(error) => error.is_corruption(),
             Self::DamagedImage(_) | Self::DamagedFile { .. } => true,

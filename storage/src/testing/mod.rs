@@ -16,6 +16,7 @@ mod indexed_state_tests;
 mod insertion_order_tests;
 mod limits_tests;
 mod log_time_tests;
+mod missing_table_tests;
 mod node;
 mod opening_tests;
 mod power_loss_tests;

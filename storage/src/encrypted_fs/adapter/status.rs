@@ -28,14 +28,15 @@ pub(super) struct Status {
     message: [u8; MESSAGE_LEN],
 }
 
-/// The error classes that RocksDB treats differently.
+/// The error classes that RocksDB treats differently. Errors of the operating system get the classes that RocksDB's own file system
+/// gives them (`env/io_posix.cc`, `env/fs_posix.cc`), except that an exceeded quota counts as a full disk.
 fn code(error: &EncryptedFsError) -> Code {
     match error {
-        EncryptedFsError::Io { source, .. } => match source.kind() {
+        EncryptedFsError::Io { op, source, .. } => match source.kind() {
             io::ErrorKind::NotFound => Code::NotFound,
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Code::NoSpace,
-            // If a hard link fails, RocksDB copies the file.
-            io::ErrorKind::CrossesDevices | io::ErrorKind::Unsupported => Code::NotSupported,
+            // RocksDB copies a file that can't be linked. From some other calls it takes `NotSupported` for a success.
+            io::ErrorKind::CrossesDevices | io::ErrorKind::Unsupported if *op == "link" => Code::NotSupported,
             _ => Code::IoError,
         },
         EncryptedFsError::WrongKey { .. }
