@@ -5,6 +5,7 @@ mod aws;
 mod aws_credentials;
 mod backups;
 mod bad_days;
+mod catch_up;
 mod change_streams;
 mod chaos_faults_clients;
 mod chaos_faults_denial;

@@ -75,7 +75,6 @@ fn retry(sequence: u32) -> RetryId {
 /// A member with a database of [`DOCUMENTS`].
 fn member(form: Form, write_buffer_bytes: usize) -> (Member, DatabaseId) {
     let mut member = Member::new(form, write_buffer_bytes);
-    member.pretend_logged();
     let database = member.create_database("bench");
     member.apply(1, || command(insert(database, COLLECTION, 0..DOCUMENTS), None));
     assert_eq!(count(&member, database), u64::from(DOCUMENTS), "all were inserted");

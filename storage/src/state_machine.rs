@@ -3,6 +3,9 @@
 //! An entry is applied only after this member's own log has synced it. Raft would let a leader apply an entry that a
 //! majority has synced before its own sync is complete. A database flush could then overtake the log, and after a crash
 //! the database would be ahead of it.
+//!
+//! openraft passes in entries with omitted commands, and the state machine reads those from the log, a few MiB at a time. So the
+//! memory that applying needs doesn't depend on how far a member is behind.
 
 use std::{
     io,
@@ -13,7 +16,7 @@ use std::{
 
 use coffer_keyring::planted;
 use coffer_memory::Mode;
-use futures::{Stream, StreamExt};
+use futures::{Stream, TryStreamExt};
 use openraft::{
     OptionalSend, RaftSnapshotBuilder,
     storage::{ApplyResponder, EntryResponder, RaftStateMachine},
@@ -31,8 +34,11 @@ use crate::{
 /// The handle of a running Raft instance.
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// Entries taken from openraft at a time.
+/// The limit on the entries that are applied and published together.
 const MOST_AT_ONCE: usize = 100;
+
+/// The limit on the bytes of entries that are read from the log at a time. A larger entry is read alone.
+const MOST_BYTES_AT_ONCE: u64 = 4 << 20;
 
 /// An entry, and on its leader the way to its caller.
 type Ready = (Committed, Option<ApplyResponder<TypeConfig>>);
@@ -46,6 +52,36 @@ impl StateMachine {
     /// Drives `engine`.
     pub fn new(engine: Arc<Engine>) -> Self {
         Self { engine }
+    }
+
+    /// Applies the entries of `group`, each as soon as this member's log has synced it.
+    async fn apply_when_flushed(&self, group: Vec<Ready>) -> io::Result<()> {
+        let is_short = self.is_short(&group);
+        let mut group = group.into_iter().peekable();
+        while let Some((first, _)) = group.peek() {
+            let index = first.log_id.index;
+            let flushed_end = match planted!(ApplyAheadOfLog) {
+                // Planted: committed entries are applied at once.
+                true => u64::MAX,
+                false => self.engine.databases().log().wait_flushed(index).await?,
+            };
+            let mut apply = || self.apply_before(flushed_end, &mut group);
+            // Blocking moves the thread's other tasks to another thread, which takes longer than a few inserts. If
+            // RocksDB stalls them, only one of several threads waits.
+            let applied = match is_short {
+                true => apply(),
+                false => {
+                    blocking(|| self.engine.databases().options().memory.hold(0).measure(Mode::Count, apply))
+                }
+            };
+            match applied {
+                Ok(()) => {}
+                // During a shutdown, the databases are closed while openraft runs: this is not a failure.
+                Err(_) if self.engine.databases().is_closed() => std::future::pending().await,
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 
     /// Applies entries up to the index `end`, and responds to their callers.
@@ -103,36 +139,24 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut groups = entries.ready_chunks(MOST_AT_ONCE);
-        while let Some(group) = groups.next().await {
-            let group = group
-                .into_iter()
-                .map(|item| item.map(|(entry, responder)| (Committed::new(&entry), responder)));
-            let group: Vec<Ready> = group.collect::<Result<_, _>>()?;
-            let is_short = self.is_short(&group);
-            let mut group = group.into_iter().peekable();
-            while let Some((first, _)) = group.peek() {
-                let index = first.log_id.index;
-                let flushed_end = match planted!(ApplyAheadOfLog) {
-                    // Planted: committed entries are applied at once.
-                    true => u64::MAX,
-                    false => self.engine.databases().log().wait_flushed(index).await?,
-                };
-                let mut apply = || self.apply_before(flushed_end, &mut group);
-                // Blocking moves the thread's other tasks to another thread, which takes longer than a few inserts. If
-                // RocksDB stalls them, only one of several threads waits.
-                let applied = match is_short {
-                    true => apply(),
-                    false => blocking(|| {
-                        self.engine.databases().options().memory.hold(0).measure(Mode::Count, apply)
-                    }),
-                };
-                match applied {
-                    Ok(()) => {}
-                    // During a shutdown, the databases are closed while openraft runs: this is not a failure.
-                    Err(_) if self.engine.databases().is_closed() => std::future::pending().await,
-                    Err(error) => return Err(error.into()),
-                }
+        let callers: Vec<_> =
+            entries.map_ok(|(entry, responder)| (entry.log_id, responder)).try_collect().await?;
+        let end = callers.last().map_or(0, |(id, _)| id.index + 1);
+        let mut callers = callers.into_iter().peekable();
+        while let Some((next, responder)) = callers.peek() {
+            // The leader slows a busy database in its sequencer instead, so that the writes of other databases don't wait.
+            if responder.is_none() {
+                self.engine.applier().wait_for_flushes();
+            }
+            // The entries are committed and not yet applied, so neither a truncation nor a purge can remove them.
+            let entries = self.engine.databases().log().read_entries(next.index, end, MOST_BYTES_AT_ONCE)?;
+            for group in entries.chunks(MOST_AT_ONCE) {
+                let ready = group.iter().zip(callers.by_ref()).map(|(entry, (id, responder))| {
+                    assert_eq!(entry.log_id, id, "the log has the entries that Raft has committed");
+                    (Committed::new(entry), responder)
+                });
+                let ready = ready.collect();
+                self.apply_when_flushed(ready).await?;
             }
         }
         Ok(())

@@ -27,16 +27,11 @@ use super::Form;
 /// Entries prepared at a time, outside of the measurement; limits memory.
 const CHUNK: u64 = 1000;
 
-/// No log is ever this long: one that claims to be never makes an apply wait.
-const FAR: u64 = u64::MAX / 2;
-
 /// One member.
 pub struct Member {
     pub log: LogStore,
     pub engine: Arc<Engine>,
     machine: StateMachine,
-    /// Index of the last entry that was applied.
-    applied: u64,
     // Removed last.
     _dir: TempDir,
 }
@@ -51,7 +46,7 @@ impl Member {
         let log = LogStore::open(&options, &keyring).expect("a log");
         let engine = Engine::recover(&options, &keyring, &log).expect("databases");
         let machine = StateMachine::new(engine.clone());
-        Self { log, engine, machine, applied: 0, _dir: dir }
+        Self { log, engine, machine, _dir: dir }
     }
 
     /// Appends `count` entries that hold one of `commands` after the other, as one write; answers the index of the last.
@@ -78,27 +73,21 @@ impl Member {
         block_on(self.log.purge(last)).expect("a purge");
     }
 
-    /// Has everything that will be applied pass for being in the log, so that applying alone is measured.
-    pub fn pretend_logged(&mut self) {
-        self.log.reset(log_id(FAR)).expect("a reset");
-    }
-
-    /// Applies `count` commands, one entry each; answers how long that took without making them.
+    /// Applies `count` commands, one entry each; answers how long that took without making and logging them.
     pub fn apply(&mut self, count: u64, mut make: impl FnMut() -> Command) -> Duration {
         let mut left = count;
         let mut taken = Duration::ZERO;
         while left > 0 {
             let now = left.min(CHUNK);
-            let entries: Vec<_> = (0..now)
-                .map(|_| {
-                    self.applied += 1;
-                    let command = Proposal::new(&make()).bytes().clone();
-                    Ok((entry(self.applied, command), None))
-                })
-                .collect();
+            let mut next = || self.append(&[Proposal::new(&make()).bytes().clone()], 1);
+            let indexes = Vec::from_iter((0..now).map(|_| next()));
+            self.log.sync().expect("a sync");
+            // The state machine reads the commands from the log.
+            let entries = indexes.into_iter().map(|index| Ok((entry(index, Bytes::new()), None)));
             let start = Instant::now();
             block_on(self.machine.apply(futures::stream::iter(entries))).expect("an apply");
             taken += start.elapsed();
+            self.purge();
             left -= now;
         }
         taken

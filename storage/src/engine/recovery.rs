@@ -221,6 +221,7 @@ impl Recovery<'_> {
         }
         let mut next = start;
         while next < end {
+            self.applier.wait_for_flushes();
             let entries = self.databases.log().read_entries(next, end, REPLAY_BUDGET)?;
             // Planted: entries committed before the start count as applied.
             match planted!(ApplySkippedAfterRestart) {

@@ -51,7 +51,7 @@ pub struct Opener {
 }
 
 /// RocksDB flushes a database itself only beyond this size; normally, the checkpointer does.
-const DATABASE_MEMTABLE_BYTES: usize = 64 << 20;
+pub const DATABASE_MEMTABLE_BYTES: usize = 64 << 20;
 
 /// Memtables grow in steps of this size. RocksDB's default is an eighth of the memtable, up to 1 MiB, for every idle
 /// database. With thousands of them, even 64 KiB would fill the write buffers before anything is in them.

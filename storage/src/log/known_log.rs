@@ -9,12 +9,13 @@ use std::{
 };
 
 use coffer_proto::internal::v1::{CheckpointRecord, FoundingRecord, LogState, MovedRuns, log_record::Change};
+use openraft::EntryPayload;
 
 use super::{durability::Durability, recent::Recent, recovery::unreadable, stored};
 use crate::{
     encrypted_fs::Segment,
     error::StorageError,
-    raft_types::{LogId, StoredMembership, Vote, wire},
+    raft_types::{Entry, LogId, StoredMembership, Vote, wire},
 };
 
 /// An item in the queue of the sync thread, which performs the items in order.
@@ -44,6 +45,9 @@ pub(super) struct KnownLog {
     pub(super) first: u64,
     /// The last entry, whether synced or not. Equal to `purged` if the log is empty.
     pub(super) last: Option<LogId>,
+    /// An entry from which on the log has only commands of one term, so that those entries can be listed without a read. `None` until
+    /// this process appends a command, and after each entry without a command.
+    pub(super) commands_from: Option<LogId>,
     /// The last checkpoint record for each generation of the databases.
     pub(super) checkpoints: BTreeMap<u64, CheckpointRecord>,
     /// The index before which all entries are in database files according to the checkpoint record, and so may be
@@ -86,6 +90,7 @@ impl KnownLog {
             purged: log_id(state.purged),
             first: state.first,
             last: log_id(state.last),
+            commands_from: None,
             checkpoint_end: stored::end(checkpoints.get(&generation).and_then(|record| record.through)),
             checkpoints,
             shredded_end: state.shredded_end,
@@ -96,6 +101,16 @@ impl KnownLog {
             work: Vec::new(),
             waiting_bytes: 0,
         })
+    }
+
+    /// Makes `entry` the last entry of the log.
+    pub(super) fn extend_to(&mut self, entry: &Entry) {
+        let id = entry.log_id;
+        self.last = Some(id);
+        let continued =
+            self.commands_from.filter(|from| from.leader_id == id.leader_id && from.index <= id.index);
+        self.commands_from =
+            matches!(entry.payload, EntryPayload::Normal(_)).then(|| continued.unwrap_or(id));
     }
 
     /// Queues a record for the sync thread. This requests no sync; the record becomes durable with the next one.

@@ -2,8 +2,11 @@
 //!
 //! openraft's main loop awaits the calls that change the log, and answers no heartbeats meanwhile. So these calls
 //! change the state in memory and queue a record for the sync thread, and wait for the disk only where they must.
+//!
+//! openraft limits its reads by the number of entries, and one entry can have 39 MiB. So openraft gets commands only for replication, where
+//! the log limits the bytes. Its other reads get entries with omitted commands, and the state machine reads the commands itself.
 
-use std::{io, time::Instant};
+use std::{io, ops::RangeBounds, time::Instant};
 
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{StoredEntry, Truncation, log_record::Change};
@@ -16,10 +19,12 @@ use prost::Message;
 use super::{
     LogStore,
     known_log::{Work, end},
+    reader::PinnedEntries,
     sync_thread::Waiter,
 };
 use crate::{
-    raft_types::{Entry, LogId, TypeConfig, Vote, wire},
+    error::StorageError,
+    raft_types::{Entry, LogId, Proposal, TypeConfig, Vote, wire},
     write_stages::Stage,
 };
 
@@ -129,7 +134,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     assert_eq!(entry.log_id.index, end(state.last), "the log has no gap and no entry twice");
                 }
                 assert!(state.last < Some(entry.log_id), "terms never fall along the log");
-                state.last = Some(entry.log_id);
+                state.extend_to(&entry);
                 // The queued record shares its bytes with the copy in the cache. The sync thread sets `run_offset`.
                 let stored = wire::entry_to_pb(state.recent.push(&entry));
                 (count, bytes) = (count + 1, bytes + stored.encoded_len() as u64);
@@ -204,11 +209,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
-    async fn try_get_log_entries<RB: std::ops::RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend>(
+    /// Returns entries with omitted commands. openraft looks only at the ids and memberships, or passes the entries to the state machine.
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.read_present(range, u64::MAX)?)
+        Ok(self.read_without_commands(&range)?)
     }
 
     /// Returns the last vote that `save_vote` has accepted, even if the record that a majority granted it is not synced
@@ -218,20 +224,44 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(state.confirmed.map(|(_, vote)| vote).or(state.vote))
     }
 
+    /// Returns whole entries for one message to a peer.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         Ok(self.read_present(start..end, coffer_proto::wire::APPEND_TARGET_BYTES)?)
     }
 
+    /// Returns the entries to apply, with omitted commands, because openraft collects the whole stream before it calls the state machine.
+    /// openraft answers a change of the membership with the membership in this stream.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
     ) -> impl futures::Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
-        RB: std::ops::RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
+        RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
-        // openraft uses this stream to apply entries. They are committed and not yet applied, so neither a truncation
-        // nor a purge can remove them between two batches of the stream.
-        let (start, end) = self.inner.state().part_of(&range);
-        super::reader::stream(self.clone(), start, end)
+        let (entries, error) = match self.read_without_commands(&range) {
+            Ok(entries) => (entries, None),
+            Err(error) => (Vec::new(), Some(Err(error.into()))),
+        };
+        futures::stream::iter(entries.into_iter().map(Ok).chain(error))
+    }
+}
+
+impl LogStore {
+    /// The log's entries in `range`, with omitted commands. The latest commands are not even read.
+    fn read_without_commands(&self, range: &impl RangeBounds<u64>) -> Result<Vec<Entry>, StorageError> {
+        let state = self.inner.state();
+        let (start, end) = state.part_of(range);
+        let commands_from = state.commands_from;
+        let read_end = commands_from.map_or(end, |id| id.index.max(start).min(end));
+        let earlier = PinnedEntries::new(&self.inner.files, &state.recent, (start, read_end), u64::MAX)?;
+        drop(state);
+        let mut entries = earlier.read_without_commands()?;
+        if let Some(id) = commands_from {
+            entries.extend((read_end..end).map(|index| Entry {
+                log_id: LogId { index, ..id },
+                payload: EntryPayload::Normal(Proposal::omitted()),
+            }));
+        }
+        Ok(entries)
     }
 }

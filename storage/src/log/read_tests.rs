@@ -9,7 +9,7 @@ use std::{
 use coffer_disk::Disk;
 use coffer_proto::internal::v1::{CheckpointRecord, RecordLogId};
 use coffer_testkit::SimDisk;
-use futures::{FutureExt, executor::block_on};
+use futures::{FutureExt, TryStreamExt, executor::block_on};
 use openraft::{
     EntryPayload, RaftLogReader,
     storage::{IOFlushed, RaftLogStorage},
@@ -18,7 +18,7 @@ use openraft::{
 use super::{LogStore, fixture::id};
 use crate::{
     StorageOptions,
-    raft_types::{Entry, LogId, Proposal, Vote},
+    raft_types::{Entry, LogId, Membership, Proposal, Vote},
     simulation::member_keys::{DATA_DIR, open_keyring},
 };
 
@@ -85,6 +85,52 @@ fn a_purge_between_the_range_and_the_entries_of_a_read_changes_neither() {
     log.sync().unwrap();
     assert_eq!(pinned.read().unwrap().len(), 10);
     assert_eq!(ids(&block_on(log.try_get_log_entries(0..10)).unwrap()), [id(1, 8), id(1, 9)]);
+}
+
+/// openraft holds up to 1,024 entries that wait to be applied, and reads 64 at a time at a start.
+#[test]
+fn openraft_gets_the_ids_of_entries_without_their_commands() {
+    let disk = SimDisk::new(64 << 20);
+    let mut log = open(&disk);
+    let check = |log: &mut LogStore, terms: &[u64]| {
+        let expected = Vec::from_iter((0..).zip(terms).map(|(index, term)| id(*term, index)));
+        for start in 0..=expected.len() {
+            let range = start as u64..100;
+            let to_apply = block_on(async { log.entries_stream(range.clone()).await.try_collect().await });
+            for entries in [to_apply, block_on(log.try_get_log_entries(range))].map(Result::unwrap) {
+                assert_eq!(ids(&entries), expected[start..]);
+                let omitted = EntryPayload::Normal(Proposal::omitted());
+                assert!(entries.iter().all(|entry| entry.payload == omitted), "{entries:?}");
+            }
+        }
+    };
+    append(&mut log, 1, 0..2);
+    append(&mut log, 3, 2..5);
+    check(&mut log, &[1, 1, 3, 3, 3]);
+    block_on(log.truncate_after(Some(id(1, 0)))).unwrap();
+    check(&mut log, &[1]);
+    append(&mut log, 2, 1..4);
+    check(&mut log, &[1, 2, 2, 2]);
+    log.sync().unwrap();
+    drop(log);
+    let mut log = open(&disk);
+    check(&mut log, &[1, 2, 2, 2]);
+    append(&mut log, 2, 4..5);
+    append(&mut log, 4, 5..7);
+    check(&mut log, &[1, 2, 2, 2, 2, 4, 4]);
+}
+
+/// openraft panics if it has changed the membership and doesn't find the membership in the applied entry.
+#[test]
+fn openraft_gets_a_membership_between_commands_whole() {
+    let disk = SimDisk::new(64 << 20);
+    let mut log = open(&disk);
+    let membership = Entry { log_id: id(1, 2), payload: EntryPayload::Membership(Membership::default()) };
+    append(&mut log, 1, 0..2);
+    block_on(log.append([membership.clone()], IOFlushed::noop())).unwrap();
+    append(&mut log, 1, 3..5);
+    let entries: Vec<_> = block_on(async { log.entries_stream(0..5).await.try_collect().await }).unwrap();
+    assert_eq!((entries.len(), &entries[2]), (5, &membership));
 }
 
 /// openraft's main loop awaits these calls, and can answer heartbeats only between them.

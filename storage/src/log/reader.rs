@@ -3,14 +3,11 @@
 //! A read has two steps. The entries are *pinned* under the log's lock, without any I/O, and then read without the
 //! lock.
 
-use std::io;
-
 use coffer_proto::internal::v1::{LogEntry, StoredEntry, log_record::Change};
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use openraft::EntryPayload;
 use prost::Message;
 
 use super::{
-    LogStore,
     appender::LogFiles,
     recent::Recent,
     recovery::{decode, unreadable},
@@ -19,11 +16,8 @@ use super::{
 use crate::{
     encrypted_fs::SegmentReader,
     error::StorageError,
-    raft_types::{Entry, wire},
+    raft_types::{Entry, Proposal, wire},
 };
-
-/// How many bytes of entries `stream` reads at a time.
-const STREAM_BUDGET: u64 = 4 << 20;
 
 /// A range of entries as it was at one moment. Later truncations and purges do not change what `read` returns.
 pub(super) struct PinnedEntries {
@@ -93,6 +87,23 @@ impl PinnedEntries {
         }
         Ok(entries)
     }
+
+    /// Reads all pinned entries with [omitted](Proposal::omitted) commands, and holds only one command in memory at a time. Blocks if some
+    /// entries are in segments.
+    ///
+    /// # Errors
+    /// The disk fails, or a segment is corrupted.
+    pub(super) fn read_without_commands(self) -> Result<Vec<Entry>, StorageError> {
+        let stored = self.runs.iter().flat_map(entries_of);
+        let stored = stored.map(|entry| wire::entry_from_pb(entry?).map_err(unreadable));
+        let omit_command = |mut entry: Entry| {
+            if let EntryPayload::Normal(proposal) = &mut entry.payload {
+                *proposal = Proposal::omitted();
+            }
+            entry
+        };
+        stored.chain(self.held.into_iter().map(Ok)).map(|entry| entry.map(omit_command)).collect()
+    }
 }
 
 /// Reads the entries `run.start..run.end` from their segment. The caller must stop at the first error, because the
@@ -118,23 +129,4 @@ pub(super) fn entries_of(run: &PinnedRun) -> impl Iterator<Item = Result<LogEntr
 /// The error for an entry that the log should contain but does not.
 pub(crate) fn lacks(index: u64) -> StorageError {
     StorageError::RolledBack { what: format!("the log lacks entry {index}") }
-}
-
-/// Streams the entries `start..end`, reading a few MiB at a time. Only the current batch is pinned, so the stream fails
-/// if later entries are removed before it reaches them.
-pub(super) fn stream(
-    log: LogStore,
-    start: u64,
-    end: u64,
-) -> impl Stream<Item = Result<Entry, io::Error>> + Send {
-    stream::try_unfold(start, move |next| {
-        let batch = if next < end { log.read_entries(next, end, STREAM_BUDGET) } else { Ok(Vec::new()) };
-        let step = batch.map_err(io::Error::from).map(|entries| {
-            let after = next + entries.len() as u64;
-            (!entries.is_empty()).then(|| (stream::iter(entries.into_iter().map(Ok)), after))
-        });
-        std::future::ready(step)
-    })
-    .try_flatten()
-    .boxed()
 }

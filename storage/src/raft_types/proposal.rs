@@ -22,6 +22,8 @@ pub struct Proposal {
     link: Option<Arc<Link>>,
     /// Likewise: whether the log gives it its time.
     needs_time: bool,
+    /// Whether this proposal only stands for a command that is in the log: see [`Proposal::omitted`].
+    is_omitted: bool,
 }
 
 impl Proposal {
@@ -34,11 +36,20 @@ impl Proposal {
 
     /// Wraps the bytes of a log entry.
     pub fn from_bytes(bytes: Bytes) -> Self {
-        Self { bytes, trace: None, link: None, needs_time: false }
+        Self { bytes, trace: None, link: None, needs_time: false, is_omitted: false }
+    }
+
+    /// Stands for the content of an entry that stays in the log, so that openraft can hold any number of entries.
+    pub(crate) fn omitted() -> Self {
+        Self { is_omitted: true, ..Self::from_bytes(Bytes::new()) }
     }
 
     /// The encoded command.
+    ///
+    /// # Panics
+    /// If the command was omitted. Such an entry must never be stored, sent or applied.
     pub fn bytes(&self) -> &Bytes {
+        assert!(!self.is_omitted, "an omitted command is read from the log before it is used");
         &self.bytes
     }
 
@@ -82,7 +93,7 @@ impl Proposal {
     /// # Errors
     /// The bytes are not a command.
     pub fn decode(&self) -> Result<Command, prost::DecodeError> {
-        Command::decode(self.bytes.clone())
+        Command::decode(self.bytes().clone())
     }
 }
 

@@ -18,6 +18,7 @@ mod catalog;
 mod committed;
 mod deferred;
 mod delta;
+mod flush_wait;
 pub mod pieces;
 mod sealed;
 mod section;
