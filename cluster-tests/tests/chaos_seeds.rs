@@ -8,7 +8,9 @@ use anyhow::{Context, ensure};
 use coffer_cluster_tests::chaos::{RunOptions, run};
 use coffer_cluster_tests::checkers::Verdict;
 use coffer_cluster_tests::faults::heavy_faults;
+use coffer_cluster_tests::faults::keys::RevocationBesideDisk;
 use coffer_cluster_tests::history::EventKind;
+use coffer_cluster_tests::invariants::RevokedKey;
 use coffer_cluster_tests::report;
 use coffer_testkit::seeds;
 
@@ -36,8 +38,10 @@ async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
         chaos_build: true,
         ..RunOptions::new(seed, LENGTH, out.clone())
     };
-    // These would take most of a short run. `heavy_clients` and `make soak` have them.
-    options.faults.retain(|name| heavy_faults().iter().all(|heavy| heavy.name() != name));
+    // These would take most of a short run. `heavy_clients`, `chaos_revocations` and `make soak` have them.
+    let mut long = heavy_faults();
+    long.extend(RevocationBesideDisk::all(RevokedKey::OfReplicaSet));
+    options.faults.retain(|name| long.iter().all(|fault| fault.name() != name));
     eprintln!("repeat with: {}", options.command());
     let done = run(&options).await?;
     eprintln!("{}", report::summary(&done.report));

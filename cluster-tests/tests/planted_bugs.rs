@@ -78,7 +78,11 @@ const TABLE: &[Planted] = &[
     planted("drop-forgotten-at-restart", DROPS, 6, &["reads [] at index"]),
     planted("expiry-by-machine-clock", CLOCK_AHEAD, 3, &["VIOLATED cluster nothing-deleted-early"]),
     planted("hung-leader-stays", HUNG_DISK, 4, &["VIOLATED cluster majority-takes-writes"]),
+    MONITOR_WAITS,
 ];
+
+const MONITOR_WAITS: Planted =
+    planted("monitor-waits-for-disk", REVOKED_BESIDE_HUNG_DISK, 1, &["VIOLATED cluster revocation-holds"]);
 
 /// The report of a member with wrong data.
 const DIFFERS: &[&str] = &[
@@ -169,6 +173,10 @@ const CLOCK_AHEAD: Sought =
 /// The disk of a member, which is usually the leader, hangs.
 const HUNG_DISK: Sought =
     Run(&["--minutes", "0.05", "--min-faults", "2", "--workload", "set", "--faults", "disk-hung"]);
+
+/// The customer key is revoked while the disks of one member or of all hang.
+const REVOKED_BESIDE_HUNG_DISK: Sought =
+    Run(&["--minutes", "0.05", "--min-faults", "1", "--workload", "set", "--faults", "revoked-disk-hung"]);
 
 /// Without faults.
 const QUIET: Sought = Run(&["--minutes", "0.05", "--workload", "set", "--faults", "none"]);
@@ -276,6 +284,11 @@ fn a_transfer_that_took_effect_twice_is_found() {
         says: &["VIOLATED transfers linearizable-accounts"],
     };
     check(&row, first_seed()).unwrap();
+}
+
+#[test]
+fn a_monitor_that_waits_for_the_disk_is_found() {
+    check(&MONITOR_WAITS, first_seed()).unwrap();
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod chaos_faults_keys;
 mod chaos_faults_membership;
 mod chaos_faults_process;
 mod chaos_invariants;
+mod chaos_revocations;
 mod chaos_seeds;
 mod chaos_workloads;
 mod command_line;

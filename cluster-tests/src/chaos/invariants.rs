@@ -62,8 +62,17 @@ pub const MAJORITY_TAKES_WRITES: Invariant = Invariant {
     source: "Ongaro & Ousterhout 2014 (Raft), section 2: available while any majority is operational",
 };
 
+/// No disk delays a revocation.
+pub const REVOCATION_HOLDS: Invariant = Invariant {
+    subject: "cluster",
+    name: "revocation-holds",
+    what: "beside hung, slow and full disks, each member exits with 77 or locks the tenant in the time that its \
+         options give, and returns no document once its denial is confirmed",
+    source: "docs/guarantees.md: revoking the key stops the members",
+};
+
 /// All of them.
-pub const ALL: [Invariant; 7] = [
+pub const ALL: [Invariant; 8] = [
     EACH_ROUND,
     FINAL_READS,
     SAME_AFTER_RESTART,
@@ -71,4 +80,5 @@ pub const ALL: [Invariant; 7] = [
     BACKUPS_RESTORE,
     NOTHING_DELETED_EARLY,
     MAJORITY_TAKES_WRITES,
+    REVOCATION_HOLDS,
 ];

@@ -8,15 +8,17 @@ use anyhow::{Context, bail, ensure};
 use super::availability::majority_takes_writes;
 use super::invariants::{
     BACKUPS_RESTORE, EACH_ROUND, FINAL_READS, MAJORITY_TAKES_WRITES, NOTHING_DELETED_EARLY,
-    OTHERS_UNDISTURBED, SAME_AFTER_RESTART,
+    OTHERS_UNDISTURBED, REVOCATION_HOLDS, SAME_AFTER_RESTART,
 };
 use super::nemesis::NemesisReport;
 use super::{RunOptions, RunOutcome, perishables};
 use crate::checkers::Finding;
 use crate::cluster::Cluster;
-use crate::faults::{ClusterUnderTest, tenant_data, tenants};
+use crate::faults::{ClusterUnderTest, REVOCATION_TIMES, tenant_data, tenants};
 use crate::history::{History, edn};
-use crate::invariants::{ForwardOnly, MembersEvidence, identical_members, judge_members, members};
+use crate::invariants::{
+    ForwardOnly, MembersEvidence, identical_members, judge_members, members, revocation_holds,
+};
 use crate::report::{self, Leadership, RunReport, Timeline};
 use crate::workloads::Workload;
 
@@ -108,6 +110,10 @@ async fn judge_replica_set(
     let writes = majority_takes_writes(&faults.healthy_periods, probe_writes);
     let mut findings =
         vec![Finding::of_members(&EACH_ROUND, rounds), Finding::of_members(&MAJORITY_TAKES_WRITES, writes)];
+    if !field.revocations.is_empty() {
+        let reactions = revocation_holds(&field.revocations, &REVOCATION_TIMES);
+        findings.push(Finding::of_members(&REVOCATION_HOLDS, reactions));
+    }
     let deadline = evidence.deadline;
     if serve {
         let kept = perishables::verify(&field.cluster, options).await;

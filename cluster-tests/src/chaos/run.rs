@@ -17,8 +17,10 @@ use super::write_probe::WriteProbe;
 use super::{RunOptions, judge, perishables};
 use crate::ClusterBuilder;
 use crate::cluster::Cluster;
+use crate::faults::keys::RevocationBesideDisk;
 use crate::faults::{self, ClusterUnderTest, Fault, tenant_data, tenants};
 use crate::history::History;
+use crate::invariants::RevokedKey;
 use crate::kms::KeyServer;
 use crate::report::RunReport;
 use crate::workloads::{self, Clients, ClientsOptions, Members, Workload};
@@ -166,6 +168,7 @@ fn faults(options: &RunOptions) -> anyhow::Result<Vec<Box<dyn Fault>>> {
         for _ in 0..=chosen.len() / 20 {
             chosen.extend(tenants::tenant_faults().into_iter().chain(tenant_data::data_faults()));
         }
+        chosen.extend(RevocationBesideDisk::all(RevokedKey::OfTenant));
     }
     Ok(chosen)
 }

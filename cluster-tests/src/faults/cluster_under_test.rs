@@ -12,6 +12,7 @@ use super::tenants::is_of_a_tenant;
 use crate::clocks::ClockEpoch;
 use crate::cluster::Cluster;
 use crate::damage::DamagedFile;
+use crate::invariants::Revocation;
 use crate::member::Member;
 use crate::wait::wait_for;
 
@@ -25,6 +26,8 @@ pub struct ClusterUnderTest {
     pub cluster: Cluster,
     /// Shows workloads when a wall clock is wrong.
     pub clocks: ClockEpoch,
+    /// The revocations beside disk faults so far, with the members' reactions.
+    pub revocations: Vec<Revocation>,
     /// Members reserved by a fault, by its name: no second fault affects them, except [`ClusterUnderTest::everybody`].
     held: Vec<(u64, &'static str)>,
     /// A fault of all members (all killed at once, a ring of partitions) reserves everything.
@@ -57,6 +60,7 @@ impl ClusterUnderTest {
         Self {
             cluster,
             clocks: ClockEpoch::default(),
+            revocations: Vec::new(),
             held: Vec::new(),
             everybody: None,
             last_id,

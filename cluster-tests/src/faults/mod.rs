@@ -37,7 +37,7 @@ pub use membership::membership_faults;
 pub use network::network_faults;
 pub use process::process_faults;
 pub use registry::{all, names};
-pub use settings::run_settings;
+pub use settings::{REVOCATION_TIMES, run_settings};
 pub use table_damage::{TableDamage, damage_faults};
 
 use leading::{leader, serves, usually_leader};

@@ -1,18 +1,27 @@
 //! The member settings that faults require.
 
+use std::time::Duration;
+
 use crate::dev_kms::{HOME_REGION, OTHER_REGION};
+use crate::invariants::RevocationTimes;
 use crate::settings::Settings;
+
+/// The times that [`run_settings`] configures, which bound how long a revocation may take.
+pub const REVOCATION_TIMES: RevocationTimes =
+    RevocationTimes { interval: Duration::from_secs(1), confirm: Duration::from_secs(3) };
 
 /// Settings that the faults need: fast failover between two Regions; permission to disable encryption; a log short
 /// enough that a member that was down for long needs a snapshot; and time to confirm a denial. That time counts from
 /// the start of the first denied probe: on a busy machine a probe takes a second, and concurrent probes would otherwise
 /// confirm a temporary denial.
 pub fn run_settings(settings: &mut Settings) {
+    let millis = |time: Duration| format!("{}ms", time.as_millis());
     settings
         .raw("encryption.regions", format!("[\"{HOME_REGION}\", \"{OTHER_REGION}\"]"))
         .raw("encryption.allow_off", true)
         .text("health.failback_after", "1s")
-        .text("health.confirm", "3s")
+        .text("health.interval", &millis(REVOCATION_TIMES.interval))
+        .text("health.confirm", &millis(REVOCATION_TIMES.confirm))
         // Expiry must run several times while a clock is wrong.
         .text("storage.expiry_interval", "1s")
         // Only the scrub finds a flipped bit in data that nobody reads.

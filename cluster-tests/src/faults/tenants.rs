@@ -25,11 +25,20 @@ use crate::wait::wait_for;
 /// A name, a Region, and databases of workloads.
 type Tenant = (&'static str, &'static str, &'static str);
 
+/// The tenant whose key is revoked beside disk faults.
+pub(super) const REVOKED_NAME: &str = "acme";
+
+/// The Region of the key that is revoked beside disk faults.
+pub(super) const REVOKED_REGION: &str = "ap-south-1";
+
+/// A database of the tenant [`REVOKED_NAME`] that no workload uses.
+pub(super) const REVOKED_DATABASE: &str = "chaos-tenant-canary";
+
 /// It exists before its databases do.
 const EARLY: Tenant = (
-    "acme",
-    "ap-south-1",
-    "register set retries scan txn-transfers-0 txn-snapshot-0 streams-0 drops* ledger*",
+    REVOKED_NAME,
+    REVOKED_REGION,
+    "register set retries scan txn-transfers-0 txn-snapshot-0 streams-0 drops* ledger* tenant-canary",
 );
 
 /// A fault creates it while its databases are written.

@@ -11,6 +11,7 @@ pub mod members;
 mod no_duplicates;
 mod no_marker;
 mod old_keys_gone;
+mod revocation_holds;
 mod settled;
 
 pub use acknowledged_writes::acknowledged_writes;
@@ -25,4 +26,5 @@ pub use members::{MembersEvidence, judge_members};
 pub use no_duplicates::no_duplicates;
 pub use no_marker::{files_with_marker, no_marker};
 pub use old_keys_gone::old_keys_gone;
+pub use revocation_holds::{KeyLoss, Reaction, Revocation, RevocationTimes, RevokedKey, revocation_holds};
 pub use settled::settled;

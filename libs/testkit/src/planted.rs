@@ -73,6 +73,9 @@ pub enum Bug {
     ExpiryByMachineClock,
     /// `storage/src/log/disk_delay.rs`: the log reports no delay, so a leader whose disk hangs stays the leader.
     HungLeaderStays,
+    /// `node/keys/src/monitor.rs`: the monitor of a customer key waits until its record of a denial is on the disk, and only then
+    /// stops the member.
+    MonitorWaitsForDisk,
     /// `keyring/src/keystore/file.rs`: the directory is not synced after the keystore was replaced.
     KeystoreRenameUnsynced,
     /// `keyring/verdict/src/machine.rs`: a denial in a Region causes a failover, as if it were an outage.
@@ -182,6 +185,7 @@ const NAMES: &[(&str, Bug)] = &[
     ("old-directory-accepted", Bug::OldDirectoryAccepted),
     ("expiry-by-machine-clock", Bug::ExpiryByMachineClock),
     ("hung-leader-stays", Bug::HungLeaderStays),
+    ("monitor-waits-for-disk", Bug::MonitorWaitsForDisk),
     ("keystore-rename-unsynced", Bug::KeystoreRenameUnsynced),
     ("failover-on-denied", Bug::FailoverOnDenied),
     ("tenant-cause-unsealed", Bug::TenantCauseUnsealed),

@@ -10,7 +10,9 @@ mod victim;
 
 pub use hung::HungDisk;
 pub use power_loss::{PowerLoss, PowerLossOfAll};
+pub(super) use sick::SICK_DISK_ERRORS;
 pub use sick::SickDisk;
+pub(super) use victim::obstacle;
 pub use victim::recover;
 
 use super::Fault;

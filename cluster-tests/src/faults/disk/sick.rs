@@ -10,7 +10,7 @@ use super::super::{ClusterUnderTest, Fault, Injection};
 use super::victim::{choose, obstacle, recover};
 
 /// Expected log messages for a failing disk.
-const ERRORS: &[&str] = &[
+pub(crate) const SICK_DISK_ERRORS: &[&str] = &[
     // RocksDB, for its CURRENT file.
     "Error in committing version edit to MANIFEST",
     // RocksDB, for a file after a failed write.
@@ -117,6 +117,6 @@ impl Fault for SickDisk {
     }
 
     fn expected_errors(&self) -> &'static [&'static str] {
-        ERRORS
+        SICK_DISK_ERRORS
     }
 }

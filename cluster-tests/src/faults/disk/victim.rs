@@ -19,7 +19,7 @@ const DISK_FAILED: [i32; 2] = [74, 73];
 const ENDING: Duration = Duration::from_secs(20);
 
 /// Why no fault is possible now, if so.
-pub(super) fn obstacle(field: &mut ClusterUnderTest) -> Option<Injection> {
+pub(crate) fn obstacle(field: &mut ClusterUnderTest) -> Option<Injection> {
     let why = if !field.cluster.is_chaos_build() {
         "cofferd is not a chaos build: run `make chaos`, and use the programs in bin/chaos".to_owned()
     } else if !field.may_start() {

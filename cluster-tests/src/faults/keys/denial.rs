@@ -32,34 +32,34 @@ const STOPPED: Duration = Duration::from_secs(20);
 /// Between two looks.
 const POLL: Duration = Duration::from_millis(20);
 
+/// Parts of the ERROR lines that a denial causes.
+pub(super) const DENIAL_ERRORS: &[&str] =
+    &["customer key", "denial_pending", "\"kind\":\"revoked\"", "CK0030", "this member shuts down"];
+
 /// How access is revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+pub(super) enum Way {
     /// The key is disabled, in every Region: a state that members share with each other.
     Disabled,
     /// No policy allows its use, in any Region.
     Denied,
 }
 
-/// Revokes access, temporarily or until that is confirmed.
+/// Takes access to all keys away, except those of the tenants that faults spare, and remembers what to give back.
 #[derive(Debug)]
-pub struct Denial {
+pub(super) struct Withdrawal {
     way: Way,
-    long: bool,
-    /// Keys that it disabled.
     disabled: Vec<KeyName>,
     denied: Vec<Region>,
 }
 
-impl Denial {
-    /// One of each.
-    pub fn all() -> Vec<Self> {
-        [(Way::Disabled, false), (Way::Disabled, true), (Way::Denied, false), (Way::Denied, true)]
-            .map(|(way, long)| Self { way, long, disabled: Vec::new(), denied: Vec::new() })
-            .into()
+impl Withdrawal {
+    pub(super) fn new(way: Way) -> Self {
+        Self { way, disabled: Vec::new(), denied: Vec::new() }
     }
 
-    fn take(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
+    /// Revokes access.
+    pub(super) fn take(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         let admin = cluster.kms().admin();
         for key in admin.list()?.into_iter().filter(|key| !is_spared(key.arn.region())) {
             match self.way {
@@ -78,7 +78,8 @@ impl Denial {
         mirror(cluster)
     }
 
-    fn give_back(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
+    /// Restores the access that `take` has revoked.
+    pub(super) fn give_back(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         let admin = cluster.kms().admin();
         for arn in self.disabled.drain(..) {
             admin.enable(&arn)?;
@@ -88,17 +89,33 @@ impl Denial {
         }
         mirror(cluster)
     }
+}
+
+/// Revokes access, temporarily or until that is confirmed.
+#[derive(Debug)]
+pub struct Denial {
+    withdrawal: Withdrawal,
+    long: bool,
+}
+
+impl Denial {
+    /// One of each.
+    pub fn all() -> Vec<Self> {
+        [(Way::Disabled, false), (Way::Disabled, true), (Way::Denied, false), (Way::Denied, true)]
+            .map(|(way, long)| Self { withdrawal: Withdrawal::new(way), long })
+            .into()
+    }
 
     /// Revokes access, and restores it before that can be confirmed.
     async fn a_moment(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<Injection> {
         let running = field.free();
         let since = Instant::now();
-        self.take(&field.cluster)?;
+        self.withdrawal.take(&field.cluster)?;
         tokio::time::sleep(MOMENT.saturating_sub(since.elapsed())).await;
-        self.give_back(&field.cluster)?;
+        self.withdrawal.give_back(&field.cluster)?;
         let lasted = since.elapsed();
         if lasted < CONFIRMED {
-            return Ok(Injection::Installed(format!("{:?} for {lasted:.1?}", self.way)));
+            return Ok(Injection::Installed(format!("{:?} for {lasted:.1?}", self.withdrawal.way)));
         }
         // On a busy machine, members that have confirmed it stop, which is correct.
         let mut ended = Vec::new();
@@ -110,8 +127,10 @@ impl Denial {
             }
             tokio::time::sleep(POLL).await;
         }
-        let text =
-            format!("{:?} for {lasted:.1?}, which was too long: members {ended:?} had stopped", self.way);
+        let text = format!(
+            "{:?} for {lasted:.1?}, which was too long: members {ended:?} had stopped",
+            self.withdrawal.way
+        );
         Ok(Injection::Unknown(text))
     }
 
@@ -125,7 +144,7 @@ impl Denial {
             return Ok(Injection::Skipped(format!("member {id} is not serving")));
         }
         let since = Instant::now();
-        self.take(&field.cluster)?;
+        self.withdrawal.take(&field.cluster)?;
         let mut left = field.cluster.ids();
         while !left.is_empty() {
             for id in left.clone() {
@@ -141,7 +160,11 @@ impl Denial {
             );
             tokio::time::sleep(POLL).await;
         }
-        Ok(Injection::Installed(format!("{:?}: all had stopped after {:.1?}", self.way, since.elapsed())))
+        Ok(Injection::Installed(format!(
+            "{:?}: all had stopped after {:.1?}",
+            self.withdrawal.way,
+            since.elapsed()
+        )))
     }
 }
 
@@ -174,7 +197,7 @@ async fn not_serving(field: &ClusterUnderTest) -> Option<u64> {
 #[async_trait]
 impl Fault for Denial {
     fn name(&self) -> &'static str {
-        match (self.way, self.long) {
+        match (self.withdrawal.way, self.long) {
             (Way::Disabled, false) => "kms-disabled-short",
             (Way::Disabled, true) => "kms-disabled-long",
             (Way::Denied, false) => "kms-denied-short",
@@ -183,7 +206,7 @@ impl Fault for Denial {
     }
 
     fn summary(&self) -> &'static str {
-        match (self.way, self.long) {
+        match (self.withdrawal.way, self.long) {
             (Way::Disabled, false) => "the customer key is disabled briefly, and no member stops",
             (Way::Disabled, true) => {
                 "the customer key is disabled until all members have exited with status 77"
@@ -213,18 +236,18 @@ impl Fault for Denial {
         }
         let done = if self.long { self.for_good(field).await } else { self.a_moment(field).await };
         if done.is_err() {
-            self.give_back(&field.cluster)?;
+            self.withdrawal.give_back(&field.cluster)?;
         }
         done
     }
 
     async fn lift(&mut self, field: &mut ClusterUnderTest) -> anyhow::Result<()> {
-        self.give_back(&field.cluster)?;
+        self.withdrawal.give_back(&field.cluster)?;
         field.release(self.name());
         Ok(())
     }
 
     fn expected_errors(&self) -> &'static [&'static str] {
-        &["customer key", "denial_pending", "\"kind\":\"revoked\"", "CK0030", "this member shuts down"]
+        DENIAL_ERRORS
     }
 }

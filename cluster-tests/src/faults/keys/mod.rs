@@ -3,13 +3,16 @@
 mod denial;
 mod encryption;
 mod mirror;
+mod reactions;
 mod region;
+mod revocation;
 mod rotation;
 mod settings;
 
 pub use denial::Denial;
 pub use encryption::EncryptionOff;
 pub use region::RegionFault;
+pub use revocation::RevocationBesideDisk;
 pub use rotation::{KeyChange, Rotation};
 
 use super::Fault;

@@ -13,6 +13,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub enum ChaosCommand {
     /// `disk enospc`
     Full,
+    /// `disk no-inodes`
+    NoInodes,
     /// `disk capacity BYTES DIRECTORY`
     Capacity(Capacity),
     /// `disk eio read [PERCENT [PATH-PART]]`
@@ -38,7 +40,7 @@ pub enum ChaosCommand {
 /// An invalid command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "unknown command; use disk enospc | disk capacity BYTES DIRECTORY | disk eio read|write|sync [PERCENT [PATH-PART]] | disk slow-sync \
+    "unknown command; use disk enospc | disk no-inodes | disk capacity BYTES DIRECTORY | disk eio read|write|sync [PERCENT [PATH-PART]] | disk slow-sync \
      50ms (60000ms at most) | disk short-writes | disk hang | disk heal | power-loss SEED | status"
 )]
 pub struct CommandError;
@@ -50,6 +52,7 @@ impl FromStr for ChaosCommand {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
             ["disk", "enospc"] => Ok(Self::Full),
+            ["disk", "no-inodes"] => Ok(Self::NoInodes),
             ["disk", "capacity", bytes, dir] => Ok(Self::Capacity(Capacity {
                 bytes: bytes.parse().map_err(|_| CommandError)?,
                 dir: dir.into(),
@@ -92,6 +95,7 @@ mod tests {
         let failing = |percent, part: &str| Failing { percent, path_contains: part.to_owned() };
         for (line, command) in [
             ("disk enospc", ChaosCommand::Full),
+            ("disk no-inodes", ChaosCommand::NoInodes),
             ("disk eio read", ChaosCommand::FailReads(failing(100, ""))),
             ("disk eio write 50", ChaosCommand::FailWrites(failing(50, ""))),
             ("disk eio sync 1 raft/", ChaosCommand::FailSyncs(failing(1, "raft/"))),

@@ -82,6 +82,7 @@ fn carry_out(command: ChaosCommand, disk: &ChaosDisk) -> Result<String, String> 
             return Ok(format!("struck={struck} unsynced_names={names} held_files={files} {faults:?}"));
         }
         ChaosCommand::Full => Box::new(|faults| faults.full = true),
+        ChaosCommand::NoInodes => Box::new(|faults| faults.no_inodes = true),
         ChaosCommand::Capacity(capacity) => Box::new(|faults| faults.capacity = Some(capacity)),
         ChaosCommand::FailReads(how) => Box::new(|faults| faults.read = Some(how)),
         ChaosCommand::FailWrites(how) => Box::new(|faults| faults.write = Some(how)),

@@ -25,7 +25,10 @@ impl Disk for ChaosDisk {
                 self.strike(Operation::Read, path)?;
                 File::open(path)?
             }
-            OpenMode::Edit => File::options().read(true).write(true).open(path)?,
+            OpenMode::Edit => {
+                self.wait_while_hung();
+                File::options().read(true).write(true).open(path)?
+            }
             OpenMode::Create => self.make(path)?,
         };
         let inode = file.metadata()?.ino();

@@ -10,6 +10,8 @@ use std::{fs, io};
 pub struct DiskFaults {
     /// Writes and creations fail without a warning, as under a quota; reads, syncs and deletions work.
     pub full: bool,
+    /// Creations fail as on a full disk, while existing files can grow.
+    pub no_inodes: bool,
     /// The disk is small: it reports its free space, and writes fail once there is none.
     pub capacity: Option<Capacity>,
     /// Reading fails with EIO.
@@ -83,7 +85,8 @@ impl DiskFaults {
         rng: impl FnOnce() -> u64,
     ) -> io::Result<()> {
         let is_full = || self.full || self.capacity.as_ref().is_some_and(|capacity| capacity.free() == 0);
-        if matches!(operation, Operation::Write | Operation::Make) && is_full() {
+        let needs_space = matches!(operation, Operation::Write | Operation::Make);
+        if needs_space && is_full() || operation == Operation::Make && self.no_inodes {
             return Err(rustix::io::Errno::NOSPC.into());
         }
         let failing = match operation {
