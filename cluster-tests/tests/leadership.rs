@@ -292,3 +292,103 @@ async fn a_lease_serves_reads_without_the_followers_and_ends_before_another_memb
     cluster.wait_serving(SOON).await?;
     cluster.finish()
 }
+
+/// Freezes the leader for `pause`, and returns whether that member still leads in the same term when writes succeed again.
+async fn survives_pause(cluster: &mut Cluster, pause: Duration) -> anyhow::Result<bool> {
+    let leader = cluster.wait_serving(SOON).await?;
+    let term = cluster.member(leader).status().await?.term;
+    cluster.member_mut(leader).freeze()?;
+    tokio::time::sleep(pause).await;
+    cluster.member_mut(leader).thaw()?;
+    cluster.client()?.database("db").collection("c").insert_one(doc! {}).await?;
+    let next = cluster.wait_serving(SOON).await?;
+    Ok(cluster.member(next).status().await?.term == term)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_paused_for_longer_than_its_lease_stays() -> anyhow::Result<()> {
+    let builder = ClusterBuilder::new("short-pause").settings(|settings| {
+        settings.text("raft.election_timeout", "8s");
+    });
+    let mut cluster = builder.start().await?;
+    // The lease lasts 4.6 s at most, and no member stands before 8.3 s.
+    ensure!(survives_pause(&mut cluster, Duration::from_secs(5)).await?, "{}", cluster.log_tails());
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_reaches_only_a_minority_lets_that_minority_vote() -> anyhow::Result<()> {
+    let mut cluster = ClusterBuilder::new("partial-partition").members(4).network(1).start().await?;
+    let leader = cluster.leader().await?;
+    // The two members that lose the leader need the vote of the one that still hears it.
+    let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+    let network = cluster.network().context("the cluster has a network")?;
+    others[1..].iter().for_each(|id| network.cut(leader, *id));
+    wait_for("another leader", SOON, async || {
+        for id in &others {
+            if cluster.member(*id).status().await.is_ok_and(|status| status.role() == RaftRole::Leader) {
+                return Ok(());
+            }
+        }
+        Err("no other member leads".to_owned())
+    })
+    .await?;
+
+    // A member that is cut off at its removal learns of the removal when the network heals.
+    network.isolate(leader);
+    let admin = cluster.member(others[0]).client()?.admin();
+    wait_for("the removal", SOON, async || match admin.remove_member(leader).await {
+        Err(error) if !error.to_string().contains("has no member") => Err(error.to_string()),
+        _ => Ok(()),
+    })
+    .await?;
+    network.heal();
+    assert_eq!(cluster.member_mut(leader).exited(SOON).await?.code(), Some(76));
+    cluster.forget(leader);
+    cluster.finish()
+}
+
+/// Needs an idle machine.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "asserts a speed"]
+async fn with_default_times_ten_pauses_of_a_second_change_no_leader() -> anyhow::Result<()> {
+    let mut cluster = ClusterBuilder::new("default-pauses").default_clocks().start().await?;
+    let mut elections = 0;
+    for round in 0..10 {
+        // The pauses begin at different times between two heartbeats.
+        tokio::time::sleep(Duration::from_millis(1000 + 10 * round)).await;
+        elections += u32::from(!survives_pause(&mut cluster, Duration::from_secs(1)).await?);
+    }
+    ensure!(elections == 0, "{elections} of 10 pauses have caused an election");
+    cluster.finish()
+}
+
+/// Needs an idle machine. `make bench BENCH=failover` measures the same beside etcd, with the release build.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "asserts a speed"]
+async fn with_default_times_a_frozen_leader_is_replaced_within_one_and_a_half_seconds() -> anyhow::Result<()>
+{
+    let mut cluster = ClusterBuilder::new("default-failover").default_clocks().start().await?;
+    let mut gaps = Vec::new();
+    for round in 0..9 {
+        // The streams of the former leader end when it wakes, which makes the followers less patient for a moment.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let leader = cluster.wait_serving(SOON).await?;
+        insert(&cluster, leader, 2 * round, None).await??;
+        let written = Instant::now();
+        cluster.member_mut(leader).freeze()?;
+        for id in cluster.ids().into_iter().filter(|id| *id != leader).cycle() {
+            if insert(&cluster, id, 2 * round + 1, None).await?.is_ok() {
+                break;
+            }
+            ensure!(written.elapsed() < SOON, "no member takes a write");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        gaps.push(written.elapsed().as_millis());
+        cluster.member_mut(leader).thaw()?;
+    }
+    gaps.sort_unstable();
+    eprintln!("milliseconds without a write: {gaps:?}");
+    ensure!(gaps[gaps.len() / 2] < 1500, "{gaps:?}");
+    cluster.finish()
+}

@@ -124,7 +124,10 @@ async fn a_member_of_a_secured_replica_set_is_replaced() -> anyhow::Result<()> {
     let old = cluster.leader().await? % 3 + 1;
     cluster.join(4).await?;
     cluster.client()?.admin().remove_member(old).await?;
-    cluster.member_mut(old).kill();
+    // The peers refuse nearly all calls of the removed member, but tell it of its removal, also at its next start.
+    assert_eq!(cluster.member_mut(old).exited(SOON).await?.code(), Some(76));
+    let output = cluster.member_mut(old).start_refused(76, SOON).await?;
+    ensure!(output.contains("CK0121"), "{output}");
     cluster.forget(old);
     cluster.coffer(&["insert", "shop.rows", "{}"]).await?.succeeded()?;
     invariants::identical_members(&mut cluster, SOON).await?;

@@ -25,7 +25,7 @@ pub enum Exit {
     Storage,
     /// Another `cofferd` uses the data directory.
     Locked,
-    /// The data directory belongs to another member, or does not fit the configuration, or was tampered with.
+    /// The data directory belongs to another member, or does not fit the configuration, or was tampered with, or its member was removed.
     Foreign,
     /// The customer took the key away.
     Revoked,
@@ -77,7 +77,7 @@ impl Exit {
     /// The status of a member that a peer has expelled. A supervisor must not start such a member again.
     pub(crate) fn of_expulsion(expulsion: &Expulsion) -> Self {
         match expulsion {
-            Expulsion::Superseded { .. } => Self::Foreign,
+            Expulsion::Superseded { .. } | Expulsion::Removed { .. } => Self::Foreign,
             Expulsion::Emptied { .. } => Self::RolledBack,
         }
     }
@@ -109,7 +109,7 @@ impl fmt::Display for Exit {
             Self::Directory => "the data directory is unusable",
             Self::Storage => "storage failed",
             Self::Locked => "another cofferd uses the data directory",
-            Self::Foreign => "the data directory is not this member's",
+            Self::Foreign => "the data directory is not that of a current member",
             Self::Revoked => "access to the customer key was revoked",
             Self::RolledBack => "the data directory is outdated",
             Self::Killed => "a second signal",

@@ -4,14 +4,15 @@
 //! votes and acknowledgements for that member.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::v1;
 use futures::future::{join_all, try_join_all};
 use openraft::{BasicNode, ChangeMembers};
-use tokio::time::sleep;
 
 use crate::error::ServiceError;
+use crate::jobs::{Job, JobError, Jobs, Next, Step};
 use crate::member::Member;
 use crate::membership::{check_address, leading, members, members_after, outcome, probe, refused};
 use crate::refusal::Refusal;
@@ -67,24 +68,34 @@ pub async fn set_addresses(
     Ok(members_after(&serving.raft, &response))
 }
 
-/// Stores the `configured` address of each member that answers there, for a replica set whose members have all moved. For the leader; runs
-/// until it is dropped.
-pub async fn follow_move(member: &Member, serving: &Serving, configured: &BTreeMap<u64, String>) -> ! {
-    loop {
-        let deadline = Deadline::after(MOVE_TIMEOUT);
-        let answering =
-            join_all(unstored_addresses(serving, configured).into_iter().map(|(id, address)| async move {
-                check_answers(member, id, &address, &deadline).await.ok().map(|()| (id, address))
-            }));
-        let addresses: BTreeMap<u64, String> = answering.await.into_iter().flatten().collect();
-        if !addresses.is_empty()
-            && let Err(error) = set_addresses(member, serving, addresses, deadline).await
-        {
-            tracing::warn!(%error, "the addresses in cluster.members were not stored; retrying");
-            sleep(MOVE_TIMEOUT).await;
-        }
-        sleep(MOVE_INTERVAL).await;
+/// Starts the leader's job that stores the `configured` address of each member that answers there, for a replica set whose members have all
+/// moved.
+pub fn follow_move(
+    jobs: &Jobs,
+    member: &Arc<Member>,
+    serving: &Arc<Serving>,
+    configured: BTreeMap<u64, String>,
+) {
+    let job = Job::new("moved_addresses").retry_after(MOVE_TIMEOUT);
+    jobs.start(job, (member.clone(), serving.clone(), configured), |(member, serving, configured)| {
+        Box::pin(store_answering(member, serving, configured))
+    });
+}
+
+/// Stores those of the `configured` addresses at which their members answer now.
+async fn store_answering(member: &Member, serving: &Serving, configured: &BTreeMap<u64, String>) -> Step {
+    let deadline = Deadline::after(MOVE_TIMEOUT);
+    let answering =
+        join_all(unstored_addresses(serving, configured).into_iter().map(|(id, address)| async move {
+            check_answers(member, id, &address, &deadline).await.ok().map(|()| (id, address))
+        }));
+    let addresses: BTreeMap<u64, String> = answering.await.into_iter().flatten().collect();
+    if !addresses.is_empty() {
+        let stored = set_addresses(member, serving, addresses, deadline).await;
+        stored
+            .map_err(|error| JobError::from(error).context("can't store the addresses in cluster.members"))?;
     }
+    Ok(Next::After(MOVE_INTERVAL))
 }
 
 /// The `configured` addresses that differ from those of the same members in the membership.

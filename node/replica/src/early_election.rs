@@ -13,6 +13,7 @@ use coffer_storage::raft::Raft;
 use openraft::Instant as _;
 use tokio::time::sleep;
 
+use crate::jobs::{Job, Next};
 use crate::leadership::read_raft_state;
 use crate::member::Member;
 
@@ -23,24 +24,24 @@ const SETTLE: Duration = Duration::from_millis(20);
 /// pause gives that peer time to start an election itself when its lease expires.
 const PRE_VOTE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The task that starts early elections: whenever a leader's stream to this member ends, it starts an election unless a
-/// leader is heard from again. Runs until the member begins to shut down or Raft stops.
-pub async fn elect_early(member: Arc<Member>, raft: Raft) {
-    let watch = async {
-        loop {
-            member.stream_ended().notified().await;
+/// Starts the job for early elections: whenever a leader's stream to this member ends, the job starts an election unless a leader is heard
+/// from again.
+pub fn elect_early(member: &Arc<Member>, raft: &Raft) {
+    let job =
+        Job::new("early_election").first_after(Duration::MAX).wake_on(member.stream_ended().subscribe());
+    member.runner().serving().start(job, (member.clone(), raft.clone()), |(member, raft)| {
+        Box::pin(async move {
             sleep(SETTLE).await;
-            elect_if_leader_is_silent(&member, &raft).await?;
-        }
-    };
-    let _: Option<Option<()>> = member.draining().run_until_cancelled(watch).await;
+            Ok(elect_if_leader_is_silent(member, raft).await.map_or(Next::Finished, |()| Next::OnWake))
+        })
+    });
 }
 
 /// Waits until the leader lease has expired, and then triggers pre-votes for as long as this member's vote is neither
 /// renewed by a leader nor changed by an election. Gives up after twice the lease, when openraft's own election timer
 /// takes over. Does nothing unless this member follows a leader.
 ///
-/// Returns `None` if Raft has stopped or the member is stopping, which ends the caller's loop.
+/// Returns `None` if Raft has stopped or the member is stopping.
 async fn elect_if_leader_is_silent(member: &Member, raft: &Raft) -> Option<()> {
     // Gives the time of the last message from the leader. The inner `None` means that this member follows no leader.
     let last_heard = async || {
@@ -54,10 +55,17 @@ async fn elect_if_leader_is_silent(member: &Member, raft: &Raft) -> Option<()> {
         heard.await
     };
     let Some(heard) = last_heard().await? else { return Some(()) };
+    let heartbeat_interval = Duration::from_millis(raft.config().heartbeat_interval);
+    // A message that has arrived well after the stream's end shows that the leader has outlived the stream.
+    if heard.elapsed() + heartbeat_interval < member.stream_ended().borrow().elapsed() {
+        return Some(());
+    }
     let lease = Duration::from_millis(raft.config().election_timeout_max);
     // The length of the lease depends on the member's id, which staggers the elections. Up to 1% of jitter separates
     // members whose leases are equal.
-    sleep(lease.mul_f64(1.0 + rand::random::<f64>() / 100.0).saturating_sub(heard.elapsed())).await;
+    let lease_left = lease.mul_f64(1.0 + rand::random::<f64>() / 100.0).saturating_sub(heard.elapsed());
+    // A leader that wakes from a pause may replace its streams after the lease has expired, and needs time for its next heartbeat.
+    sleep(lease_left.max(2 * heartbeat_interval)).await;
     while heard.elapsed() < 2 * lease && last_heard().await? == Some(heard) {
         raft.trigger().elect(true).await.ok()?;
         sleep(PRE_VOTE_PAUSE).await;

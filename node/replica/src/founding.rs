@@ -45,6 +45,15 @@ pub enum Expulsion {
         /// The id of the peer.
         peer: u64,
     },
+    /// The peer has applied this member's removal.
+    #[error(
+        "member {peer} reports that this member was removed from the replica set. To use this machine again, add a member with a new id and \
+         an empty directory"
+    )]
+    Removed {
+        /// The id of the peer.
+        peer: u64,
+    },
 }
 
 impl Expulsion {
@@ -53,6 +62,7 @@ impl Expulsion {
         match self {
             Self::Superseded { .. } => HelpCode::OtherFounding,
             Self::Emptied { .. } => HelpCode::WentBack,
+            Self::Removed { .. } => HelpCode::MemberRemoved,
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Tracks how current a follower's data is, for clients that limit the staleness of their reads.
 
+use std::time::{Duration, Instant};
+
 use parking_lot::Mutex;
 
 /// Estimates the time up to which this member has applied all committed writes, from the commit indexes that the leader
@@ -13,14 +15,23 @@ struct Marks {
     pending: Option<(u64, i64)>,
     /// The time at which the last commit index that is known to be applied was received; 0 if there is none.
     current_at_ms: i64,
+    /// When the last commit index was received.
+    heard_at: Option<Instant>,
 }
 
 impl Freshness {
     /// Records that the leader had committed `index` at the time `now_ms`. Ignored while an earlier index is pending.
     pub fn committed(&self, index: u64, now_ms: i64) {
+        let mut marks = self.0.lock();
+        marks.heard_at = Some(Instant::now());
         // Keep the older index. Under load the newest commit index is never applied yet, so replacing the pending one
         // would keep the time from ever advancing.
-        self.0.lock().pending.get_or_insert((index, now_ms));
+        marks.pending.get_or_insert((index, now_ms));
+    }
+
+    /// The time since a leader's last heartbeat; `None` if there has been none since this member's start.
+    pub(crate) fn leader_silence(&self) -> Option<Duration> {
+        self.0.lock().heard_at.map(|at| at.elapsed())
     }
 
     /// Returns a time, in milliseconds since 1970, such that all writes committed before it are applied; 0 if unknown.

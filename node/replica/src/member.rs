@@ -5,7 +5,6 @@
 //!   because [`Member::serving`] succeeds only in the state Serving.
 //! - The progress reported to peers ([`Member::stamp`]) never decreases within one process.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -16,14 +15,16 @@ use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::wire;
 use coffer_storage::{Clock, Features, LogStore, Replacement};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
+use crate::address_book::AddressBook;
 use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::founding::Foundings;
 use crate::freshness::Freshness;
+use crate::jobs::Runner;
 use crate::limits::Limits;
 use crate::pause_points::{MemberPausePoints, PausePoints};
 use crate::requests::Requests;
@@ -49,14 +50,14 @@ pub struct Member {
     concerns: Mutex<Concerns>,
     /// Set when a shutdown begins, while the member still serves. From then on it refuses to take over leadership.
     stopping: AtomicBool,
+    /// Why access to the customer key is revoked. Set at the confirmation, before the shutdown begins.
+    revocation: OnceLock<String>,
     draining: CancellationToken,
-    /// The addresses of the members in the configuration, by id. Used until the log has a membership.
-    configured: OnceLock<BTreeMap<u64, String>>,
-    /// Addresses, by peer id, that this member dials instead of the addresses in the membership.
-    routes: OnceLock<BTreeMap<u64, String>>,
+    runner: Runner,
+    addresses: AddressBook,
     peer_channels: PeerChannels,
     freshness: Freshness,
-    stream_ended: Notify,
+    stream_ended: watch::Sender<Instant>,
     trust: Arc<PeerTrust>,
     foundings: Foundings,
     /// `Some` while this starting member waits for a copy that replaces its damaged databases.
@@ -78,6 +79,7 @@ impl Member {
     ) -> Arc<Self> {
         let reason = "reading the configuration and opening the data directory".to_owned();
         let (condition, _) = watch::channel(Condition { state: MemberState::Starting, reason });
+        let draining = CancellationToken::new();
         Arc::new(Self {
             trust: PeerTrust::new(identity.clone()),
             identity,
@@ -93,12 +95,13 @@ impl Member {
             warnings: RwLock::new(Vec::new()),
             concerns: Mutex::default(),
             stopping: AtomicBool::new(false),
-            draining: CancellationToken::new(),
-            configured: OnceLock::new(),
-            routes: OnceLock::new(),
+            revocation: OnceLock::new(),
+            runner: Runner::new(&draining),
+            draining,
+            addresses: AddressBook::default(),
             peer_channels: PeerChannels::default(),
             freshness: Freshness::default(),
-            stream_ended: Notify::new(),
+            stream_ended: watch::Sender::new(Instant::now()),
             foundings: Foundings::default(),
             replacement: Mutex::default(),
         })
@@ -135,14 +138,19 @@ impl Member {
         self.time.now_ms()
     }
 
+    /// The runner of this member's background jobs.
+    pub fn runner(&self) -> &Runner {
+        &self.runner
+    }
+
     /// The memory budget and the threads with which client requests run.
     pub fn requests(&self) -> &Requests {
         &self.requests
     }
 
-    /// Notified when the stream on which a leader sends appends to this member has ended. The leader may have died, so
-    /// the task that starts early elections waits for this signal.
-    pub(crate) fn stream_ended(&self) -> &Notify {
+    /// When a stream on which a leader sends appends to this member has last ended. The leader may have died, so the job
+    /// that starts early elections waits for changes.
+    pub(crate) fn stream_ended(&self) -> &watch::Sender<Instant> {
         &self.stream_ended
     }
 
@@ -195,35 +203,6 @@ impl Member {
         &self.draining
     }
 
-    /// The addresses of all other members, including learners, by id. They come from the last applied membership, or
-    /// from the configuration while the log is not open or has no membership.
-    pub fn peers(&self) -> BTreeMap<u64, String> {
-        let mut peers: BTreeMap<u64, String> = match self.log().and_then(LogStore::known_membership) {
-            Some(stored) => stored.membership().nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
-            None => self.configured.get().cloned().unwrap_or_default(),
-        };
-        peers.remove(&self.identity.member_id.0);
-        peers
-    }
-
-    /// Stores the addresses of the members in the configuration, which [`Member::peers`] falls back on.
-    pub fn set_configured(&self, members: BTreeMap<u64, String>) {
-        // Called once at startup. A second call would pass the same members, so it is ignored.
-        let _ = self.configured.set(members);
-    }
-
-    /// The address to dial for `peer`: the route in this member's configuration if there is one, otherwise `address`,
-    /// under which the replica set knows the peer. Use this for every connection to a peer.
-    pub fn dialled<'a>(&'a self, peer: u64, address: &'a str) -> &'a str {
-        self.routes.get().and_then(|routes| routes.get(&peer)).map_or(address, String::as_str)
-    }
-
-    /// Stores the configured routes: addresses, by peer id, to dial instead of those in the membership.
-    pub fn set_routes(&self, routes: BTreeMap<u64, String>) {
-        // Called once at startup, before the first call to a peer.
-        let _ = self.routes.set(routes);
-    }
-
     /// The known keys of peers, which decide whether a peer may send and receive data.
     pub fn trust(&self) -> &Arc<PeerTrust> {
         &self.trust
@@ -237,6 +216,10 @@ impl Member {
     /// The address is not a valid `host:port`.
     pub fn peer_channel(&self, peer: u64, address: &str) -> Result<Channel, String> {
         self.peer_channels.get(self.trust.dial(peer, Showing::VerifiedKey), peer, self.dialled(peer, address))
+    }
+
+    pub(crate) fn addresses(&self) -> &AddressBook {
+        &self.addresses
     }
 
     pub(crate) fn foundings(&self) -> &Foundings {
@@ -412,6 +395,21 @@ impl Member {
         }
     }
 
+    /// Records that access to the customer key is revoked. From this moment the port sends clients no data, whatever the state
+    /// is. Takes no lock, so that no other thread can delay the call.
+    pub fn note_revocation(&self, reason: String) {
+        self.revocation.get_or_init(|| reason);
+    }
+
+    /// Checks that [`Member::note_revocation`] has not been called.
+    ///
+    /// # Errors
+    /// The refusal for clients, with the reason of the revocation.
+    pub fn check_not_revoked(&self) -> Result<(), NotServing> {
+        let refusal = |reason: &String| NotServing { state: MemberState::Stopping, reason: reason.clone() };
+        self.revocation.get().map(refusal).map_or(Ok(()), Err)
+    }
+
     /// Marks the start of a shutdown. The member still serves, but no longer accepts a transfer of leadership.
     pub fn begin_stopping(&self) {
         self.stopping.store(true, Ordering::Release);
@@ -504,7 +502,7 @@ mod tests {
     fn a_peer_is_called_where_the_configuration_says() {
         let member = member();
         assert_eq!(member.dialled(2, "10.0.0.2:27101"), "10.0.0.2:27101");
-        member.set_routes(BTreeMap::from([(2, "10.1.0.2:27101".to_owned())]));
+        member.set_routes([(2, "10.1.0.2:27101".to_owned())].into());
         assert_eq!(member.dialled(2, "10.0.0.2:27101"), "10.1.0.2:27101");
         assert_eq!(member.dialled(3, "10.0.0.3:27101"), "10.0.0.3:27101");
     }

@@ -26,7 +26,7 @@ use crate::refusal::Refusal;
 use crate::serving::Serving;
 use crate::submission::write_error;
 use crate::time::Deadline;
-use crate::transfer::{Ineligible, answered_within, answers, hand_over, has_caught_up, wait};
+use crate::transfer::{answered_within, answers, hand_over_to_best, has_caught_up, wait};
 use crate::transport::{PeerAnswer, PeerRecordError, ask_peer_record};
 
 /// How long a change waits for a new member to answer, or for the remaining voters before a removal.
@@ -132,6 +132,7 @@ async fn await_log(serving: &Serving, id: u64, deadline: &Deadline) -> Result<()
 /// `Membership` if the member doesn't exist, no majority of the remaining voters answers, or the transfer fails.
 /// Otherwise, this member can't confirm that it leads, or the outcome of the change is unknown.
 pub async fn remove(
+    member: &Member,
     serving: Arc<Serving>,
     id: u64,
     deadline: Deadline,
@@ -148,8 +149,8 @@ pub async fn remove(
         ChangeMembers::RemoveNodes(BTreeSet::from([id]))
     };
     if id == metrics.id {
-        let unfit = Ineligible::known(&serving.engine, &serving.log);
-        let leader = hand_over(&serving.raft, None, &unfit, deadline.left()).await?;
+        let leader =
+            hand_over_to_best(member, &serving.raft, &serving.engine, &serving.log, deadline.left()).await?;
         let address = membership.get_node(&leader).map(|node| node.addr.clone());
         return Err(ServiceError::NotLeader(LeaderHint { id: Some(leader), address }));
     }

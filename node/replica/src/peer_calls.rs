@@ -104,12 +104,14 @@ impl PeerCall {
         within(self.limit, self.stub.report_keys(request)).await
     }
 
-    /// Asks for the peer's clocks, the delay of its disk, and its priority.
+    /// Asks for the peer's clocks, the delay of its disk, and its priority. The peer also fetches the keys of the tenants `tenant_ids`,
+    /// and says how many of these tenants it can't serve.
     ///
     /// # Errors
     /// The peer did not answer in time, or refused the call, for example because its version lacks it.
-    pub async fn report_vitals(&mut self) -> Result<pb::Vitals, PeerCallError> {
-        within(self.limit, self.stub.report_vitals(self.route.request(pb::VitalsRequest {}))).await
+    pub async fn report_vitals(&mut self, tenant_ids: Vec<u64>) -> Result<pb::Vitals, PeerCallError> {
+        within(self.limit, self.stub.report_vitals(self.route.request(pb::VitalsRequest { tenant_ids })))
+            .await
     }
 
     /// Asks for the state of the tenants on the peer.

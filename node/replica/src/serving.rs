@@ -12,6 +12,7 @@ use crate::log_clock::LogClock;
 use crate::member::Member;
 use crate::pause_points::{MemberPausePoints, PausePoint};
 use crate::proposal_queue::ProposalQueue;
+use crate::quiet_periods::QuietPeriods;
 use crate::read_index::ReadIndex;
 use crate::scheduler::Scheduler;
 use crate::sequencers::Sequencers;
@@ -46,6 +47,9 @@ pub struct Serving {
     pub priority: u32,
     /// When a majority last confirmed a leader, as far as this member knows. Until the member has heard of any, the start of Raft.
     pub(crate) leader_confirmed_at: Mutex<tokio::time::Instant>,
+    pub(crate) quiet_periods: QuietPeriods,
+    /// The term whose leader an operator has chosen, and when the operator did so.
+    pub(crate) operators_choice: Mutex<Option<(u64, Instant)>>,
     time: SetTime,
     pause_points: MemberPausePoints,
 }
@@ -81,6 +85,8 @@ impl Serving {
             sequencers,
             priority: DEFAULT_PRIORITY,
             leader_confirmed_at: Mutex::new(tokio::time::Instant::now()),
+            quiet_periods: QuietPeriods::default(),
+            operators_choice: Mutex::default(),
             time,
             pause_points,
         }
@@ -95,6 +101,12 @@ impl Serving {
     /// must wait.
     pub fn trusted_now_ms(&self) -> Option<i64> {
         self.time.trusted_now_ms()
+    }
+
+    /// openraft's *leader lease*, which is about half of the election timeout. For this long after a leader's message, a follower grants no
+    /// vote. For this long after a majority's answer, a leader accepts writes.
+    pub(crate) fn leader_lease(&self) -> Duration {
+        Duration::from_millis(self.raft.config().election_timeout_max)
     }
 
     /// Sets this member's `raft.priority`.

@@ -51,9 +51,6 @@ pub struct RaftTimes {
     /// The upper bound of the random election timeout. openraft also uses it as the leader lease: the time after a
     /// message from the leader during which a follower grants no vote.
     pub election_max_ms: u64,
-    /// The longest time that this member waits before an election: the lease plus the largest election timeout. A
-    /// leader without a majority pauses its messages for this long. openraft requires at least twice `election_max_ms`.
-    pub longest_election_ms: u64,
     /// openraft's timeout for sending and installing a snapshot.
     pub snapshot_ms: u64,
 }
@@ -84,10 +81,8 @@ pub fn raft_options(cluster: &str, times: &RaftTimes) -> Result<Config, ConfigEr
         // A restarted leader waits for an ordinary election. If it campaigned at once, it would raise its term without a pre-vote, and
         // so depose the leader that was elected while it was down.
         enable_leader_restore: Some(false),
-        // A leader that has lost its majority alternately pauses and resumes its heartbeats and replication, each for
-        // this long. The pause lets the leases of its remaining followers expire, so that they can elect a member that
-        // does reach a majority.
-        quorum_loss_probe_interval: Some(times.longest_election_ms),
+        // openraft would silence a leader that was paused for half of the election timeout. `quiet_periods` does this job instead.
+        quorum_loss_probe_interval: None,
         ..Config::default()
     };
     config.validate()

@@ -4,20 +4,23 @@
 //! election. So this module first checks that the successor responds and has nearly the whole log, and afterwards
 //! watches Raft's metrics for the result.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::MemberKeysRecord;
 use coffer_storage::raft::{Raft, TypeConfig};
-use coffer_storage::{Engine, LogStore, PeerMemory, SystemKind};
+use coffer_storage::{Engine, Feature, Features, LogStore, PeerMemory, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, RaftMetrics};
 use prost::Message;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{LeaderHint, ServiceError};
+use crate::member::Member;
 use crate::serving::Serving;
+use crate::shortfall::{Shortfall, shortfalls};
 use crate::time::Deadline;
 
 /// The most log entries that a member may lack and still count as caught up. A successor waits for the missing entries,
@@ -30,6 +33,12 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
 /// How often `wait` checks its condition while Raft's metrics don't change. They don't show, for example, that the
 /// successor has started to shut down.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The longest time for comparing the possible successors. It allows for one call to each tenant's key service.
+const MAX_COMPARISON: Duration = Duration::from_secs(1);
+
+/// For how long a leader that an operator has chosen doesn't hand over to a higher priority.
+const OPERATORS_HOLD: Duration = Duration::from_mins(15);
 
 /// Why leadership was not transferred.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -75,24 +84,26 @@ fn denied_members(engine: &Engine) -> BTreeSet<u64> {
     reports.filter(|report| report.denial_pending).map(|report| report.member_id).collect()
 }
 
-/// The members that should not become the next leader.
+/// The members that should not become the next leader, or only if there is no better one.
 pub struct Ineligible {
     /// Members that KMS has denied access. They are never chosen automatically, but can be requested by id.
     denied: BTreeSet<u64>,
     /// Tracks the members that are shutting down, which can't take over even on request.
     peers: PeerMemory,
+    /// What each voter could not serve, by id. Empty if the voters were not compared.
+    shortfalls: BTreeMap<u64, Shortfall>,
 }
 
 impl Ineligible {
     /// Only the members that are shutting down, for a transfer to a named successor. Unlike [`Self::known`], this never reads the disk.
     pub fn stopping(log: &LogStore) -> Self {
-        Self { denied: BTreeSet::new(), peers: log.peer_memory().clone() }
+        Self { denied: BTreeSet::new(), peers: log.peer_memory().clone(), shortfalls: BTreeMap::new() }
     }
 
     /// Collects what this member knows. The denials are read once, from the system records in `engine`. Shutdowns are
     /// looked up in the peer records of `log` at each check.
     pub fn known(engine: &Engine, log: &LogStore) -> Self {
-        Self { denied: denied_members(engine), peers: log.peer_memory().clone() }
+        Self { denied: denied_members(engine), ..Self::stopping(log) }
     }
 
     /// Whether member `id` may be the successor. If a successor `to` was requested, only that member may, and otherwise
@@ -100,20 +111,75 @@ impl Ineligible {
     pub fn may_lead(&self, id: u64, to: Option<u64>) -> bool {
         to.map_or(!self.denied.contains(&id), |to| to == id) && !self.peers.is_stopping(id)
     }
+
+    fn shortfall(&self, id: u64) -> Shortfall {
+        self.shortfalls.get(&id).copied().unwrap_or(Shortfall::UNKNOWN)
+    }
 }
 
-/// Handles an operator's request to transfer leadership to member `to`, or to the most up-to-date voter if `to` is 0.
-/// Returns the id of the new leader.
+impl Serving {
+    /// Whether an operator has lately chosen the leader of `term`. That leader doesn't hand over to a higher priority.
+    pub fn is_operators_choice(&self, term: u64) -> bool {
+        self.operators_choice
+            .lock()
+            .is_some_and(|(chosen, at)| chosen == term && at.elapsed() < OPERATORS_HOLD)
+    }
+
+    /// Records that an operator has chosen the leader of `term` just now.
+    pub(crate) fn note_operators_choice(&self, term: u64) {
+        *self.operators_choice.lock() = Some((term, std::time::Instant::now()));
+    }
+}
+
+/// Handles an operator's request to transfer leadership to member `to`, or to the [best successor](hand_over_to_best) if `to` is 0.
+/// Returns the id of the new leader, which then counts as [the operator's choice](Serving::is_operators_choice).
 ///
 /// # Errors
 /// `NotLeader` if this member doesn't lead, and `Membership` for any other [`HandOverError`].
-pub async fn transfer(serving: Arc<Serving>, to: u64, deadline: Deadline) -> Result<u64, ServiceError> {
-    let to = (to != 0).then_some(to);
-    let unfit = Ineligible::known(&serving.engine, &serving.log);
-    Ok(hand_over(&serving.raft, to, &unfit, deadline.left()).await?)
+pub async fn transfer(
+    member: &Member,
+    serving: &Serving,
+    to: u64,
+    deadline: Deadline,
+) -> Result<u64, ServiceError> {
+    let Serving { raft, engine, log, .. } = serving;
+    let earlier_choice = *serving.operators_choice.lock();
+    // The transport reads the choice, and tells the successor before the successor is elected.
+    serving.note_operators_choice(serving.term() + u64::from(to != member.identity().member_id.0));
+    let result = match to {
+        0 => hand_over_to_best(member, raft, engine, log, deadline.left()).await,
+        to => hand_over(raft, Some(to), &Ineligible::stopping(log), deadline.left()).await,
+    };
+    if result.is_err() {
+        *serving.operators_choice.lock() = earlier_choice;
+    }
+    Ok(result?)
 }
 
-/// Transfers leadership to member `to`, or to the most up-to-date eligible voter if `to` is `None`. Waits until another
+/// Transfers leadership to the eligible voter that can serve the most, even if that voter can serve less than this member. For a leader that
+/// must go. Takes at most `limit`, and returns the id of the new leader.
+///
+/// # Errors
+/// As [`hand_over`].
+pub async fn hand_over_to_best(
+    member: &Member,
+    raft: &Raft,
+    engine: &Arc<Engine>,
+    log: &LogStore,
+    limit: Duration,
+) -> Result<u64, HandOverError> {
+    let start = Instant::now();
+    let mut unfit = Ineligible::known(engine, log);
+    let mut voters = Vec::from_iter(candidates(&raft.metrics().borrow_watched(), None, &unfit));
+    let has_vitals = |id: &u64| Features::of(log.peer_memory().feature(*id)).has(Feature::Vitals);
+    voters.retain(has_vitals);
+    if voters.len() > 1 {
+        unfit.shortfalls = shortfalls(member, engine, &voters, MAX_COMPARISON.min(limit / 4)).await;
+    }
+    hand_over(raft, None, &unfit, limit.saturating_sub(start.elapsed())).await
+}
+
+/// Transfers leadership to member `to`, or to the best eligible voter if `to` is `None`. Waits until another
 /// member leads, and returns its id. Does nothing if `to` is this member and already leads. Takes at most `limit`, and
 /// fails earlier if no candidate is left.
 ///
@@ -174,13 +240,28 @@ fn others(metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = u64> {
     metrics.membership_config.voter_ids().filter(|id| *id != metrics.id)
 }
 
-/// Selects the successor: the most up-to-date voter that is eligible, responds and has caught up. If `to` is set, only
-/// that member is considered. Returns `None` if no voter qualifies now.
+/// The voters that are eligible and respond. If `to` is set, only that member is considered.
+fn candidates(
+    metrics: &RaftMetrics<TypeConfig>,
+    to: Option<u64>,
+    unfit: &Ineligible,
+) -> impl Iterator<Item = u64> {
+    others(metrics).filter(move |id| unfit.may_lead(*id, to) && answers(metrics, *id))
+}
+
+/// Selects the successor among the [`candidates`] that have caught up: the most up-to-date of those with the smallest shortfall. Returns
+/// `None` if no voter qualifies now.
 fn select_successor(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Ineligible) -> Option<u64> {
-    others(metrics)
-        .filter(|id| unfit.may_lead(*id, to))
-        .filter(|id| answers(metrics, *id) && has_caught_up(metrics, *id))
-        .max_by_key(|id| matched(metrics, *id))
+    candidates(metrics, to, unfit)
+        .filter(|id| has_caught_up(metrics, *id))
+        .max_by_key(|id| (Reverse(unfit.shortfall(*id)), matched(metrics, *id)))
+}
+
+/// Whether a successor can be selected now, and no candidate that still has to catch up would be a better one.
+fn is_best_ready(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Ineligible) -> bool {
+    select_successor(metrics, to, unfit).is_some_and(|ready| {
+        candidates(metrics, to, unfit).all(|id| unfit.shortfall(ready) <= unfit.shortfall(id))
+    })
 }
 
 /// On a leader, the last log index that member `id` is known to hold.
@@ -220,10 +301,7 @@ async fn await_successor(
     let all_stop = |metrics: &RaftMetrics<TypeConfig>| others(metrics).all(|id| unfit.peers.is_stopping(id));
     let named_stops = || to.is_some_and(|to| unfit.peers.is_stopping(to));
     let ready = wait(raft, ready_by, |metrics| {
-        !metrics.state.is_leader()
-            || select_successor(metrics, to, unfit).is_some()
-            || all_stop(metrics)
-            || named_stops()
+        !metrics.state.is_leader() || is_best_ready(metrics, to, unfit) || all_stop(metrics) || named_stops()
     })
     .await?;
     let metrics = ready.unwrap_or_else(|| raft.metrics().borrow_watched().clone());

@@ -39,13 +39,6 @@ impl ElectionClock {
         let max = last.div_ceil(2);
         Self { min: first - max, max }
     }
-
-    /// The longest time that this member waits before an election, in milliseconds since the last message from a
-    /// leader: the lease plus the largest random timeout. openraft waits longer only if it knows of a peer with a newer
-    /// log.
-    pub(super) fn longest(self) -> u64 {
-        2 * self.max
-    }
 }
 
 #[cfg(test)]
@@ -61,7 +54,7 @@ mod tests {
                 let first = clock.max + clock.min;
                 assert!(clock.min < clock.max, "the range of random timeouts must not be empty: {clock:?}");
                 assert!(first >= before, "{clock:?} after {before}");
-                before = clock.longest();
+                before = 2 * clock.max;
                 assert!(before <= timeout * 4 / 3 + 2, "{clock:?}");
             }
         }

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_proto::internal::v1::PeerStamp;
 use coffer_proto::internal::v1::recall_response::Answer;
-use coffer_replica::transport::{PeerAnswer, ask_peer_record};
+use coffer_proto::internal::v1::{PeerStamp, Standing};
+use coffer_replica::transport::PeerAnswer;
 use coffer_replica::{Member, MemberState};
 use coffer_storage::raft::wire;
 use coffer_storage::{FEATURE, Features, LogStore};
@@ -33,6 +33,8 @@ pub(crate) struct Peers {
     limit: Duration,
     log: LogStore,
     rule: RollbackCheck,
+    /// Whether the peers that have answered count this member as a member, by their ids.
+    standings: BTreeMap<u64, Standing>,
     /// The earliest start of the next round of questions. `None` before the first round.
     next_round: Option<Instant>,
     /// Whether this member is empty and not among the configured members, and so waits to be added.
@@ -75,6 +77,7 @@ impl Peers {
             limit,
             log: log.clone(),
             rule,
+            standings: BTreeMap::new(),
             next_round: None,
             is_new_to_recovered_set: false,
             oldest_program: Features::OWN,
@@ -90,15 +93,18 @@ impl Peers {
     ///
     /// # Errors
     /// [`BootError::RolledBack`] if a peer remembers a later state of this member than the data directory has.
+    /// [`BootError::Expelled`] if this member was removed from the replica set.
     pub(crate) async fn ask_majority(&mut self) -> Result<(), BootError> {
         while let RollbackVerdict::Ask(silent) = self.rule.verdict()
             && !self.is_new_to_recovered_set
         {
             self.round(
                 &silent,
-                "the rollback check needs answers from a majority of the members, including this one",
+                "the rollback check needs answers from a majority of the members, including this one. Start them. If they have moved, \
+                 put their new addresses into cluster.members, and restart this member",
             )
             .await?;
+            self.member.check_standings(&self.standings)?;
         }
         Ok(())
     }
@@ -140,8 +146,7 @@ impl Peers {
         let limit = self.limit;
         let asked = silent.iter().map(|peer| {
             let address = self.addresses.get(peer).map_or("", String::as_str);
-            let address = self.member.dialled(*peer, address);
-            async move { (*peer, ask_peer_record(member, *peer, address, limit).await) }
+            async move { (*peer, member.find_peer(*peer, address, limit).await) }
         });
         for (peer, answer) in join_all(asked).await {
             match answer {
@@ -149,12 +154,13 @@ impl Peers {
                 Ok(PeerAnswer { other_founding: Some(theirs), .. }) => {
                     self.member.meet_founding(peer, theirs)
                 }
-                Ok(PeerAnswer { record, feature, program_feature, was_recovered, .. }) => {
+                Ok(PeerAnswer { record, feature, program_feature, was_recovered, standing, .. }) => {
                     // Record the peer's feature version, so that the first leader of a new replica set knows which
                     // features all members support before it proposes its first command.
                     self.log.peer_memory().note_feature(peer, feature);
                     self.oldest_program = self.oldest_program.min(Features::of(program_feature));
                     self.rule.heard(peer, &record)?;
+                    self.standings.extend(standing.map(|standing| (peer, standing)));
                     self.is_new_to_recovered_set |=
                         self.is_joining && was_recovered && matches!(record, Answer::NeverSeen(_));
                 }
@@ -164,10 +170,12 @@ impl Peers {
         Ok(())
     }
 
-    /// Describes `peer` for the member's status, with its address if that is known.
+    /// Describes `peer` for the member's status, with the addresses at which this member looks for the peer.
     fn name(&self, peer: u64) -> String {
         match self.addresses.get(&peer) {
-            Some(address) => format!("member {peer} at {address}"),
+            Some(address) => {
+                format!("member {peer} at {}", self.member.addresses_to_try(peer, address).join(" or "))
+            }
             None => format!("member {peer}"),
         }
     }

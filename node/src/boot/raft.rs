@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use coffer_keyring::Keyring;
 use coffer_proto::founding::Founding;
-use coffer_replica::{Member, RaftTimes, Serving, elect_early, new_founding, raft_options, set_up_raft};
+use coffer_replica::{
+    Member, RaftTimes, Serving, elect_early, new_founding, raft_options, set_up_raft, watch_for_removal,
+};
 use coffer_storage::raft::Raft;
 use coffer_storage::{Engine, Feature, Features, LogStore};
 
@@ -20,7 +22,6 @@ fn times(raft: &RaftSection, id: u64) -> RaftTimes {
         heartbeat_ms: raft.heartbeat_interval.as_millis(),
         election_min_ms: clock.min,
         election_max_ms: clock.max,
-        longest_election_ms: clock.longest(),
         snapshot_ms: raft.snapshot_timeout.as_millis(),
     }
 }
@@ -44,7 +45,7 @@ pub(crate) async fn build(
         .map_err(|error| BootError::Raft(error.to_string()))
 }
 
-/// Starts Raft's tasks and the task for early elections, and then gives the member's services access to Raft and the
+/// Starts Raft's tasks and the jobs that accompany them, and then gives the member's services access to Raft and the
 /// data. From then on the member answers the Raft calls of its peers and the requests of clients.
 pub(crate) fn run(
     member: &Arc<Member>,
@@ -55,12 +56,13 @@ pub(crate) fn run(
     keyring: Keyring,
 ) {
     raft.run();
-    tokio::spawn(elect_early(member.clone(), raft.clone()));
+    elect_early(member, raft);
     member.serve(
         Serving::new(member.clone(), raft.clone(), engine, log, keyring)
             .with_read_lease(section.read_lease())
             .with_priority(section.priority),
     );
+    watch_for_removal(member);
 }
 
 /// Initializes a new replica set whose voters are the configured members. Does nothing if this member already belongs
@@ -99,7 +101,18 @@ mod tests {
         assert_eq!(options.enable_leader_restore, Some(false));
         assert_eq!(options.enable_pre_vote, Some(true));
         assert_eq!(options.snapshot_policy, openraft::SnapshotPolicy::Never);
-        assert_eq!(options.heartbeat_interval, 200);
+        assert_eq!(options.heartbeat_interval, 100);
+    }
+
+    #[test]
+    fn by_default_no_member_stands_during_a_pause_of_one_second() {
+        for id in 1..=8 {
+            let options = raft_options("", &times(&RaftSection::default(), id)).unwrap();
+            // The pause can begin just before a heartbeat is due, and the first heartbeat after the pause needs time too.
+            let longest_silence = 1000 + 2 * options.heartbeat_interval;
+            assert!(options.election_timeout_max + options.election_timeout_min >= longest_silence);
+            assert_eq!(options.quorum_loss_probe_interval, None);
+        }
     }
 
     #[test]

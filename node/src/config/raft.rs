@@ -27,8 +27,8 @@ pub struct RaftSection {
 impl Default for RaftSection {
     fn default() -> Self {
         Self {
-            heartbeat_interval: Span::millis(200),
-            election_timeout: Span::millis(1500),
+            heartbeat_interval: Span::millis(100),
+            election_timeout: Span::millis(1200),
             lease_reads: false,
             priority: coffer_replica::DEFAULT_PRIORITY,
             snapshot_timeout: Span::secs(60),

@@ -271,7 +271,7 @@ fn values_that_do_not_fit_together_are_refused() {
         ("listen.horizons", "[{ address = '127.0.0.1:1', members = { 2 = 'b:1' } }]", "add this member"),
         ("listen.horizons", "[{ address = '127.0.0.1:1', members = { 1 = 'a' } }]", "no port"),
         ("listen.horizons", "[{ address = '0.0.0.0:1', members = { 1 = 'a:1' } }]", "insecure_listen"),
-        ("raft.election_timeout", "700ms", "four heartbeat intervals"),
+        ("raft.election_timeout", "399ms", "four heartbeat intervals"),
         ("raft.election_timeout", "61s", "at most 60s"),
         ("raft.heartbeat_interval", "24h", "four heartbeat intervals"),
         ("raft.snapshot_timeout", "2h", "1s to 1h"),

@@ -76,3 +76,42 @@ async fn all_members_move_at_once() {
     assert_eq!(eventually(async || count(&set.client(), "shop").await).await, 2);
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_was_down_during_a_move_finds_its_peers_at_their_configured_addresses() {
+    let mut set = ReplicaSet::start().await;
+    insert(&set.client(), "shop", vec![doc! {}]).await;
+    set.applied_everywhere(set.leader().await.last_index()).await;
+    let old_members = set.config.cluster.members.clone();
+    (1..=3).for_each(|id| set.kill(id));
+    let new_addresses = [1, 2].map(|id| set.give_new_address(id));
+    let new_members = std::mem::replace(&mut set.config.cluster.members, old_members.clone());
+
+    // With the old addresses in its configuration too, the member can only say what it waits for.
+    let waiting = set.launch(3).await;
+    until("the advice", || async {
+        let reason = waiting.member.condition().reason;
+        reason.contains(&format!("member 1 at {}", old_members[0].address))
+            && reason.contains("cluster.members")
+    })
+    .await;
+    set.kill(3);
+
+    set.config.cluster.members = new_members;
+    set.config.cluster.moved = true;
+    for id in 1..=2 {
+        set.launch(id).await;
+    }
+    let knows_new_addresses = |id| {
+        let stored = set.member(id).member.log().and_then(|log| log.known_membership());
+        stored.is_some_and(|stored| {
+            (1..).zip(&new_addresses).all(|(id, new)| stored.membership().get_node(&id).unwrap().addr == *new)
+        })
+    };
+    until("the stored addresses", || async { (1..=2).all(knows_new_addresses) }).await;
+
+    set.config.cluster.moved = false;
+    let late = set.start_member(3).await;
+    until("the new addresses in the log", || async { late.member.peers().values().eq(&new_addresses) }).await;
+    set.stop().await;
+}

@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use bson::doc;
 use coffer_proto::v1::{
     AddMemberRequest, KeysRequest, PromoteMemberRequest, RemoveMemberRequest, StateHashRequest,
-    TransferLeaderRequest,
+    TransferLeaderRequest, WatchRequest,
 };
 use coffer_proto::wire::{error_metadata, reason as reasons};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{BasicNode, EntryPayload, Membership};
 use tonic::Code;
 
+use super::watch::watch;
 use super::{ReplicaSet, insert, reason, until};
+use crate::exit::Exit;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_added_promoted_and_removed() {
@@ -56,11 +58,36 @@ async fn a_member_is_added_promoted_and_removed() {
     }
     assert!(keys.keys.iter().any(|key| key.name == "shop"));
 
+    let request = WatchRequest { database: "shop".to_owned(), ..WatchRequest::default() };
+    let mut stream = watch(set.member(4), request).await.unwrap();
     let removed = admin.remove_member(RemoveMemberRequest { id: 4 }).await.unwrap().into_inner();
     assert_eq!(removed.members.len(), 3);
     let gone = set.member(4).address.clone();
     let refused = admin.add_member(AddMemberRequest { id: 4, address: gone }).await.unwrap_err();
     assert!(refused.message().contains("can't be reused"), "{}", refused.message());
+    assert_eq!(set.member(4).until_ended().await, Exit::Foreign);
+    let end = loop {
+        if let Err(status) = stream.message().await.transpose().expect("the stream ends with an error") {
+            break status;
+        }
+    };
+    assert_eq!(end.code(), Code::Unavailable, "{end:?}");
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_was_down_at_its_removal_does_not_start() {
+    let mut set = ReplicaSet::start().await;
+    let id = set.follower().await.id;
+    set.kill(id);
+    set.client().admin().remove_member(id).await.unwrap();
+    let removed = set.launch(id).await;
+    assert_eq!(removed.until_ended().await, Exit::Foreign);
+    assert_eq!(
+        removed.member.incarnation(),
+        0,
+        "the boot has ended before Raft and the databases were opened"
+    );
     set.stop().await;
 }
 
@@ -78,6 +105,7 @@ async fn a_leader_that_is_removed_hands_over_first() {
     let removed = next.admin().remove_member(request).await.unwrap().into_inner();
     assert_eq!(removed.members.len(), 2);
     next.documents().insert(insert("rows", [doc! { "_id": 1 }])).await.unwrap();
+    assert_eq!(leader.until_ended().await, Exit::Foreign);
     set.stop().await;
 }
 
@@ -124,5 +152,7 @@ async fn a_new_leader_completes_the_joint_membership_that_it_finds() {
         })
     })
     .await;
+    let third = set.members.iter().find(|member| !voters[1].contains(&member.id)).unwrap();
+    assert_eq!(third.until_ended().await, Exit::Foreign);
     set.stop().await;
 }

@@ -288,7 +288,7 @@ impl ReplicaSet {
             disk: self.disks.get(&id).map_or_else(machine_disk, |disk| Arc::new(disk.clone())),
             access: self.access_of(id),
             pause_points: self.pause_points.clone(),
-            process: Box::new(SharedProcess),
+            process: Arc::new(SharedProcess),
         };
         self.members.push(TestMember::start(config, host, self.thread_setup.clone()).await);
         self.members.last().unwrap()

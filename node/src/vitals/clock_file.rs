@@ -2,9 +2,12 @@
 //! that time when it starts.
 
 use std::path::Path;
+use std::time::Duration;
 
 use coffer_keys::cmk::SmallFile;
+use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step, blocking};
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 const FORMAT: u32 = 1;
 
@@ -24,7 +27,7 @@ pub(crate) struct StoredTimes {
     pub(crate) wrong_reading_ms: Option<i64>,
 }
 
-/// The file of one member. Its methods block.
+/// The file of one member.
 #[derive(Clone)]
 pub(crate) struct ClockFile(SmallFile);
 
@@ -33,7 +36,7 @@ impl ClockFile {
         Self(SmallFile::new(data_dir.join("clock.json")))
     }
 
-    /// The stored times; `None` for a new member, a restored one, or one that release 0.3.0 has run last.
+    /// The stored times; `None` for a new member, a restored one, or one that release 0.3.0 has run last. Blocks.
     pub(crate) fn read(&self) -> Option<StoredTimes> {
         let content = self.0.read::<Content>().unwrap_or_else(|error| {
             tracing::warn!(%error, "can't read clock.json, so only the peers can tell whether the clocks have jumped");
@@ -42,10 +45,22 @@ impl ClockFile {
         content.map(|content| content.times)
     }
 
-    /// Stores `times`. After a failure the file keeps an earlier time, which at worst makes the next start wait.
-    pub(super) fn write(&self, times: StoredTimes) {
-        if let Err(error) = self.0.replace(&Content { format: FORMAT, times }) {
-            tracing::warn!(%error, "can't write clock.json; retrying in a minute");
+    /// Starts the job that stores the latest times that were sent to the returned channel, so that the sender never waits for the disk.
+    pub(super) fn start_writer(self, jobs: &Jobs) -> watch::Sender<Option<StoredTimes>> {
+        let (sender, times) = watch::channel(None);
+        let job = Job::new("clock_file")
+            .wake_on(times.clone())
+            .backoff(Duration::from_secs(1), Duration::from_mins(1));
+        jobs.start(job, (self, times), |(file, times)| Box::pin(file.clone().write(*times.borrow())));
+        sender
+    }
+
+    /// Stores `times`, if any. After a failure the file keeps an earlier time, which at worst makes the next start wait.
+    async fn write(self, times: Option<StoredTimes>) -> Step {
+        if let Some(times) = times {
+            let failure = |error| JobError::new(error).context("can't write clock.json");
+            blocking(move || self.0.replace(&Content { format: FORMAT, times }).map_err(failure)).await?;
         }
+        Ok(Next::OnWake)
     }
 }

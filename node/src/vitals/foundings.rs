@@ -3,43 +3,41 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_replica::Serving;
+use coffer_replica::jobs::{Job, Jobs, Next};
 use futures::future::join_all;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 
-use super::round::Round;
 use crate::lost_members;
 
 /// The least time between two searches.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Default)]
-pub(super) struct FoundingSearch {
-    /// The running search. It has a task of its own, because dead addresses would delay the next round.
-    running: JoinSet<()>,
-    began: Option<Instant>,
-}
-
-impl FoundingSearch {
-    /// Starts a search, unless the last one is running or recent.
-    pub(super) fn take(&mut self, keys: &Arc<Keys>, serving: &Arc<Serving>, round: &Round) {
-        while self.running.try_join_next().is_some() {}
-        if !self.running.is_empty() || self.began.is_some_and(|began| began.elapsed() < INTERVAL) {
-            return;
-        }
-        let mut silent = keys.member.peers();
-        silent.retain(|id, _| !round.vitals.contains_key(id) && !round.older_peers.contains(id));
-        self.began = Some(Instant::now());
-        self.running.spawn(search(keys.clone(), serving.clone(), silent));
-    }
+/// Starts the job that searches after each round of vitals. `silent` has the addresses of the peers that have not answered in the last round.
+/// The search is a job of its own, because dead addresses would delay the next round.
+pub(super) fn start(
+    jobs: &Jobs,
+    keys: &Arc<Keys>,
+    serving: &Arc<Serving>,
+    silent: watch::Receiver<BTreeMap<u64, String>>,
+) {
+    let job = Job::new("founding_search").first_after(Duration::MAX).wake_on(silent.clone()).rest(INTERVAL);
+    jobs.start(job, (keys.clone(), serving.clone(), silent), |(keys, serving, silent)| {
+        let silent = silent.borrow().clone();
+        Box::pin(async move {
+            search(keys, serving.clone(), silent).await;
+            Ok(Next::OnWake)
+        })
+    });
 }
 
 /// Compares foundings with the `silent` peers and with the lost members, and raises an alert for each of another founding.
-async fn search(keys: Arc<Keys>, serving: Arc<Serving>, silent: BTreeMap<u64, String>) {
+async fn search(keys: &Keys, serving: Arc<Serving>, silent: BTreeMap<u64, String>) {
     let member = &keys.member;
     let mut suspects = BTreeMap::new();
     if member.founding().is_some_and(|founding| founding.recoveries > 0) {

@@ -97,7 +97,7 @@ async fn ask(
     }
     let mut call = call.or_else(|| PeerCall::new(member, *id, TIMEOUT).ok().map(Box::new))?;
     let asked = Instant::now();
-    let vitals = call.report_vitals().await.ok()?;
+    let vitals = call.report_vitals(Vec::new()).await.ok()?;
     // The peer has read its clocks about half-way through the call.
     Some(Reply::Vitals { vitals, read_at: asked + asked.elapsed() / 2, call })
 }

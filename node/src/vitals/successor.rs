@@ -1,11 +1,11 @@
 //! Decides whether a leader should step aside, and for whom. Pure: the caller passes in the vitals and the time.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// A disk that delays the log by less than this is never slow.
-pub(super) const MIN_SLOW_DELAY: Duration = Duration::from_secs(1);
+use coffer_replica::MIN_SLOW_DELAY;
 
 /// A disk is slow if it takes this many times as long as a majority needs without that member. So disks that are all slow cause no
 /// elections.
@@ -13,6 +13,9 @@ const SLOW_FACTOR: u32 = 5;
 
 /// For how long a disk must stay slow, so that a single stalled sync causes no election.
 const SLOW_FOR: Duration = Duration::from_secs(2);
+
+/// For how long a leader must be short of disk space. Disks of one size fill up together, and then a successor would be short a moment later.
+const SHORT_FOR: Duration = Duration::from_secs(2);
 
 /// For how long a member must have been fit before it takes over for its priority alone. A member that keeps failing would otherwise cause an
 /// election at each return.
@@ -32,7 +35,9 @@ pub(super) struct Candidate {
     pub(super) has_wrong_clock: bool,
     /// Whether a database on the voter is damaged.
     pub(super) has_damage: bool,
-    /// False if the voter is stopping, is denied the customer key, or is short of disk space.
+    /// Whether the voter's disk has only its reserve left.
+    pub(super) is_short_of_space: bool,
+    /// False if the voter is stopping, or is denied the customer key.
     pub(super) may_lead: bool,
 }
 
@@ -40,6 +45,7 @@ pub(super) struct Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     SlowDisk,
+    FullDisk,
     WrongClock,
     Damage,
     Priority,
@@ -49,6 +55,7 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::SlowDisk => "this member's disk is far slower than the others",
+            Self::FullDisk => "this member's disk is nearly full",
             Self::WrongClock => "this member's clock disagrees with the others",
             Self::Damage => "a database is damaged on this member",
             Self::Priority => "the successor has a higher raft.priority",
@@ -60,6 +67,7 @@ impl fmt::Display for Reason {
 struct Observed {
     candidate: Candidate,
     slow_since: Option<Instant>,
+    short_since: Option<Instant>,
     fit_since: Option<Instant>,
 }
 
@@ -67,6 +75,8 @@ struct Observed {
 #[derive(Default)]
 pub(super) struct Succession {
     voters: BTreeMap<u64, Observed>,
+    /// The number of all voters, including those that have not answered.
+    voter_count: usize,
     observed_at: Option<Instant>,
     last_transfer: Option<Instant>,
 }
@@ -82,17 +92,24 @@ impl Succession {
             let is_slow = delays
                 .get(voter_count / 2)
                 .is_some_and(|majority| candidate.disk_delay >= MIN_SLOW_DELAY.max(*majority * SLOW_FACTOR));
-            let is_fit =
-                candidate.may_lead && !candidate.has_wrong_clock && !candidate.has_damage && !is_slow;
+            let is_fit = candidate.may_lead
+                && !candidate.has_wrong_clock
+                && !candidate.has_damage
+                && !candidate.is_short_of_space
+                && !is_slow;
             let before = self.voters.get(id);
             let observed = Observed {
                 candidate: *candidate,
                 slow_since: is_slow.then(|| before.and_then(|before| before.slow_since).unwrap_or(now)),
+                short_since: candidate
+                    .is_short_of_space
+                    .then(|| before.and_then(|before| before.short_since).unwrap_or(now)),
                 fit_since: is_fit.then(|| before.and_then(|before| before.fit_since).unwrap_or(now)),
             };
             (*id, observed)
         };
         self.voters = candidates.iter().map(observe).collect();
+        self.voter_count = voter_count;
         self.observed_at = Some(now);
     }
 
@@ -102,24 +119,34 @@ impl Succession {
         slow_since.zip(self.observed_at).is_some_and(|(since, now)| now - since >= SLOW_FOR)
     }
 
-    /// The voter to which `leader` should transfer leadership now, with the reason; `None` if the leader should stay. `is_ready` says whether
-    /// a voter has the leader's log. A choice counts as a transfer, so the next one waits for [`MIN_PAUSE`].
+    /// Whether the disk of `leader` has for a while been the only reason to refuse writes.
+    fn is_short_alone(&self, leader: &Observed, now: Instant) -> bool {
+        let with_room = self.voters.values().filter(|voter| !voter.candidate.is_short_of_space).count();
+        with_room > self.voter_count / 2 && leader.short_since.is_some_and(|since| now - since >= SHORT_FOR)
+    }
+
+    /// Why `leader` should transfer leadership now, and the possible successors, from the highest priority to the lowest. `None` if the leader
+    /// should stay. `is_ready` says whether a voter has the leader's log. A leader that `is_operators_choice` ignores priorities.
     pub(super) fn choose(
-        &mut self,
+        &self,
         leader: u64,
+        is_operators_choice: bool,
         is_ready: impl Fn(u64) -> bool,
         now: Instant,
-    ) -> Option<(u64, Reason)> {
+    ) -> Option<(Reason, Vec<u64>)> {
         if self.last_transfer.is_some_and(|at| now - at < MIN_PAUSE) {
             return None;
         }
-        let own = self.voters.get(&leader)?.candidate;
-        let reason = match own.has_wrong_clock {
-            _ if self.has_slow_disk(leader) => Reason::SlowDisk,
-            true => Reason::WrongClock,
-            false if own.has_damage => Reason::Damage,
-            false => Reason::Priority,
-        };
+        let observed = self.voters.get(&leader)?;
+        let own = observed.candidate;
+        let reason = [
+            (Reason::SlowDisk, self.has_slow_disk(leader)),
+            (Reason::FullDisk, self.is_short_alone(observed, now)),
+            (Reason::WrongClock, own.has_wrong_clock),
+            (Reason::Damage, own.has_damage),
+            (Reason::Priority, !is_operators_choice),
+        ];
+        let (reason, _) = reason.into_iter().find(|(_, applies)| *applies)?;
         let is_better = |voter: &Observed| {
             // A member with priority 0 leads only for as long as no other member can.
             let has_waited = |since| own.priority == 0 || now - since >= FIT_FOR;
@@ -127,11 +154,19 @@ impl Succession {
                 reason != Reason::Priority || (voter.candidate.priority > own.priority && has_waited(since))
             })
         };
-        let successors =
-            self.voters.iter().filter(|(id, voter)| **id != leader && is_better(voter) && is_ready(**id));
-        let (successor, _) = successors.max_by_key(|(_, voter)| voter.candidate.priority)?;
+        let mut successors = Vec::from_iter(
+            self.voters
+                .keys()
+                .copied()
+                .filter(|id| *id != leader && is_better(&self.voters[id]) && is_ready(*id)),
+        );
+        successors.sort_by_key(|id| Reverse((self.voters[id].candidate.priority, *id)));
+        (!successors.is_empty()).then_some((reason, successors))
+    }
+
+    /// Records an attempt to transfer leadership, so that the next one waits for [`MIN_PAUSE`].
+    pub(super) fn note_transfer(&mut self, now: Instant) {
         self.last_transfer = Some(now);
-        Some((*successor, reason))
     }
 }
 
@@ -144,6 +179,7 @@ mod tests {
         disk_delay: Duration::from_millis(5),
         has_wrong_clock: false,
         has_damage: false,
+        is_short_of_space: false,
         may_lead: true,
     };
 
@@ -157,12 +193,18 @@ mod tests {
 
     /// The transfers that member 1 chooses in 15 s as the leader of three, each with its second, if these voters answer.
     fn transfers(voters: &[Candidate]) -> Vec<(u64, u64, Reason)> {
+        transfers_of(voters, false)
+    }
+
+    fn transfers_of(voters: &[Candidate], is_operators_choice: bool) -> Vec<(u64, u64, Reason)> {
         let start = Instant::now();
         let mut succession = Succession::default();
         let round = |second| {
             let now = start + Duration::from_secs(second);
             succession.observe((1..).zip(voters.iter().copied()).collect(), 3, now);
-            succession.choose(1, |_| true, now).map(|(successor, reason)| (second, successor, reason))
+            let (reason, successors) = succession.choose(1, is_operators_choice, |_| true, now)?;
+            succession.note_transfer(now);
+            Some((second, successors[0], reason))
         };
         (0..15).filter_map(round).collect()
     }
@@ -183,6 +225,23 @@ mod tests {
         let stopping = Candidate { may_lead: false, ..HEALTHY };
         assert_eq!(transfers(&[wrong, with_priority(0), stopping])[0], (0, 2, Reason::WrongClock));
         assert_eq!(transfers(&[wrong, wrong, stopping]), []);
+    }
+
+    #[test]
+    fn a_leader_with_a_full_disk_steps_aside_only_if_a_majority_has_room() {
+        let full = Candidate { is_short_of_space: true, ..HEALTHY };
+        assert_eq!(transfers(&[full, HEALTHY, HEALTHY])[0], (2, 3, Reason::FullDisk));
+        assert_eq!(transfers(&[full, HEALTHY, full]), []);
+        assert_eq!(transfers(&[HEALTHY, Candidate { priority: 5, ..full }, HEALTHY]), []);
+    }
+
+    #[test]
+    fn an_operators_choice_holds_against_priorities_but_not_against_faults() {
+        assert_eq!(transfers_of(&[with_priority(0), with_priority(5), HEALTHY], true), []);
+        assert_eq!(
+            transfers_of(&[delayed(3000), with_priority(5), HEALTHY], true)[0],
+            (2, 2, Reason::SlowDisk)
+        );
     }
 
     #[test]

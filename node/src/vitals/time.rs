@@ -8,9 +8,9 @@ use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::{TimeTrust, Vitals};
 use coffer_replica::Serving;
 use coffer_replica::set_time::{Belief, MAX_CORRECTION_MS, MAX_DISAGREEMENT_MS, is_trusted, majority_time};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::sync::watch;
 
-use super::clock_file::{ClockFile, StoredTimes};
+use super::clock_file::StoredTimes;
 use super::round::Round;
 use crate::process::suspended_time;
 
@@ -19,15 +19,16 @@ const STORE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The state that the comparison of clocks keeps between rounds.
 pub(super) struct TimeWatch {
-    file: ClockFile,
-    /// When the file's last write began, the times in that write, and the write's task.
-    last_write: Option<(Instant, StoredTimes, JoinHandle<()>)>,
+    /// The times that `clock.json` should have.
+    file: watch::Sender<Option<StoredTimes>>,
+    /// When the file's last write was requested, and the times in that write.
+    last_write: Option<(Instant, StoredTimes)>,
     /// How long the machine had been suspended before this member started.
     suspended_before: Duration,
 }
 
 impl TimeWatch {
-    pub(super) fn new(file: ClockFile) -> Self {
+    pub(super) fn new(file: watch::Sender<Option<StoredTimes>>) -> Self {
         Self { file, last_write: None, suspended_before: suspended_time() }
     }
 
@@ -74,17 +75,17 @@ impl TimeWatch {
         }
     }
 
-    /// Starts to write the file if that is due, without waiting for the disk. A jump, its end and its confirmation each make the write due at
+    /// Has the file written if that is due, without waiting for the disk. A jump, its end and its confirmation each make the write due at
     /// once.
     fn store(&mut self, times: StoredTimes) {
-        let is_due = |(began, stored, write): &(Instant, StoredTimes, JoinHandle<()>)| {
+        let is_due = |(began, stored): &(Instant, StoredTimes)| {
             let moved = Duration::from_millis(times.trusted_ms.abs_diff(stored.trusted_ms));
             let is_news = stored.wrong_reading_ms.is_some() != times.wrong_reading_ms.is_some();
-            write.is_finished() && (is_news || began.elapsed().max(moved) >= STORE_INTERVAL)
+            is_news || began.elapsed().max(moved) >= STORE_INTERVAL
         };
         if self.last_write.as_ref().is_none_or(is_due) {
-            let file = self.file.clone();
-            self.last_write = Some((Instant::now(), times, spawn_blocking(move || file.write(times))));
+            self.file.send_replace(Some(times));
+            self.last_write = Some((Instant::now(), times));
         }
     }
 }

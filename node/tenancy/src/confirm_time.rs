@@ -78,8 +78,9 @@ async fn until_majority_trusts(keys: &Keys, serving: &Serving) {
         let mut trusting_voters = 1;
         for id in voters.iter().filter(|id| **id != own_id) {
             let Ok(mut call) = PeerCall::new(&keys.member, *id, PEER_TIMEOUT) else { continue };
-            trusting_voters +=
-                usize::from(call.report_vitals().await.is_ok_and(|vitals| is_trusted(vitals.time_trust())));
+            trusting_voters += usize::from(
+                call.report_vitals(Vec::new()).await.is_ok_and(|vitals| is_trusted(vitals.time_trust())),
+            );
         }
         if trusting_voters > voters.len() / 2 {
             return;

@@ -175,7 +175,7 @@ impl Members for MembersService {
     ) -> Result<Response<pb::Vitals>, Status> {
         admit(&self.member, &request)?;
         let serving = self.member.serving().map_err(not_serving)?;
-        Ok(Response::new(super::vitals::own_vitals(&self.rotator.keys, &serving)))
+        Ok(Response::new(super::vitals::answer(&self.rotator.keys, &serving, request.into_inner()).await?))
     }
 
     async fn tell_stopping(

@@ -1,9 +1,29 @@
 //! Builds a member's answer to `Members/ReportVitals`. Nothing here touches the disk, because a member with a hung disk must answer
 //! too.
 
+use coffer_keyring::TenantId;
 use coffer_keys::Keys;
-use coffer_proto::internal::v1::Vitals;
+use coffer_proto::internal::v1::{Vitals, VitalsRequest};
+use coffer_proto::v1::TenantState;
 use coffer_replica::Serving;
+use tokio::task::spawn_blocking;
+use tonic::Status;
+
+/// Answers a peer's `request`. The tenants that the request names are woken, and those that this member can't serve are counted.
+pub(super) async fn answer(keys: &Keys, serving: &Serving, request: VitalsRequest) -> Result<Vitals, Status> {
+    if request.tenant_ids.is_empty() {
+        return Ok(own_vitals(keys, serving));
+    }
+    let engine = serving.engine.clone();
+    let prepare = move |id| engine.tenants().prepare_to_serve(TenantId(id));
+    let states = spawn_blocking(move || Vec::from_iter(request.tenant_ids.into_iter().map(prepare))).await;
+    let states = states.map_err(|_| Status::unavailable("this member is stopping"))?;
+    Ok(Vitals {
+        unserved_tenants: states.iter().filter(|state| **state != TenantState::Open).count() as u32,
+        waking_tenants: states.iter().filter(|state| **state == TenantState::Opening).count() as u32,
+        ..own_vitals(keys, serving)
+    })
+}
 
 /// The vitals of this member now.
 pub fn own_vitals(keys: &Keys, serving: &Serving) -> Vitals {
@@ -21,5 +41,6 @@ pub fn own_vitals(keys: &Keys, serving: &Serving) -> Vitals {
         may_lead: !member.is_stopping() && !keys.access.denial_pending(),
         has_damage: !serving.engine.databases().damage_record().damaged().is_empty(),
         majority_silence_ms: silence.map(|silence| silence.as_millis() as u64),
+        ..Vitals::default()
     }
 }

@@ -113,7 +113,8 @@ impl Rounds {
             let votes = others.map(|(id, node)| stored_votes(&self.member, *id, &node.addr));
             (*membership.log_id(), Majority::new(votes))
         });
-        let limit = Duration::from_millis(self.raft.config().heartbeat_interval);
+        // Two intervals leave time for a round trip to another continent.
+        let limit = 2 * Duration::from_millis(self.raft.config().heartbeat_interval);
         majority.follows(leader, limit).await.then_some(committed.index)
     }
 

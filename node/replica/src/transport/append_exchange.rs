@@ -25,6 +25,7 @@ use tonic::{Status, Streaming};
 use super::convert;
 use super::peer_error::PeerError;
 use crate::member::Member;
+use crate::quiet_periods::end_of_quiet_period;
 
 /// The timeout for the answer to an append. The peer may need two fsyncs, if one was already running, and an fsync can
 /// take seconds under load. A dead peer is detected earlier, by the connection's keepalive pings.
@@ -169,7 +170,7 @@ where
         tokio::select! {
             biased;
             answer = responses.message() => Event::Answer(answer),
-            event = next_request(input, requests.as_ref()), if room && requests.is_some() && resting_at.is_none() => event,
+            event = next_request(member, input, requests.as_ref()), if room && requests.is_some() && resting_at.is_none() => event,
             () = rest(member, *resting_at, is_answered), if resting_at.is_some() => Event::Rested,
             () = sleep_until(*deadline), if waits => Event::Silence,
         }
@@ -258,12 +259,17 @@ async fn rest(member: &Member, sent: Option<u64>, is_answered: bool) {
     }
 }
 
-/// Waits until the channel to gRPC has space, and then for openraft's next request. In this order, no request is lost
-/// if the future is cancelled. Returns `Event::TransportClosed` if the channel is closed.
-async fn next_request<S>(input: &mut S, requests: Option<&mpsc::Sender<pb::AppendRequest>>) -> Event
+/// Waits for the end of a quiet period, for space in the channel to gRPC, and then for openraft's next request. In this order, no
+/// request is lost if the future is cancelled. Returns `Event::TransportClosed` if the channel is closed.
+async fn next_request<S>(
+    member: &Member,
+    input: &mut S,
+    requests: Option<&mpsc::Sender<pb::AppendRequest>>,
+) -> Event
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
+    end_of_quiet_period(member).await;
     match requests {
         Some(requests) if requests.reserve().await.is_ok() => Event::Request(input.next().await),
         Some(_) | None => Event::TransportClosed,

@@ -126,8 +126,12 @@ pub fn vote_response_from_pb(response: &pb::VoteResponse) -> Result<VoteResponse
 }
 
 /// Encodes a request to transfer leadership.
-pub fn transfer_to_pb(request: &TransferLeaderRequest<TypeConfig>) -> pb::TransferLeaderRequest {
+pub fn transfer_to_pb(
+    request: &TransferLeaderRequest<TypeConfig>,
+    is_by_operator: bool,
+) -> pb::TransferLeaderRequest {
     pb::TransferLeaderRequest {
+        is_by_operator,
         from_leader: Some(vote_to_pb(request.from_leader())),
         to: *request.to_node_id(),
         last_log_id: request.last_log_id().map(log_id_to_pb),

@@ -255,7 +255,11 @@ impl NetTransferLeader<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let mut stub = self.stub()?;
-        let call = stub.transfer_leader(self.route.request(convert::transfer_to_pb(&request)));
+        let next_term = request.from_leader().leader_id.term + 1;
+        let is_by_operator =
+            self.member.serving().is_ok_and(|serving| serving.is_operators_choice(next_term));
+        let call =
+            stub.transfer_leader(self.route.request(convert::transfer_to_pb(&request, is_by_operator)));
         let response = within("answer to a transfer of leadership", option.soft_ttl(), call).await?;
         if response.accepted {
             return Ok(Ok(()));

@@ -27,6 +27,8 @@ pub struct PeerAnswer {
     pub was_recovered: bool,
     /// The peer's founding, if that differs from the caller's.
     pub other_founding: Option<Founding>,
+    /// Whether the peer counts the caller as a member; `None` if the peer can't say.
+    pub standing: Option<pb::Standing>,
 }
 
 /// Why a peer did not return its record of this member.
@@ -68,7 +70,7 @@ pub async fn ask_peer_record(
         .map_err(|_| PeerRecordError::Silent(limit))?
         .map_err(|status| PeerRecordError::Status(Box::new(status)))?;
     let named = Founding::from_metadata(response.metadata());
-    let pb::RecallResponse { answer, feature, program_feature } = response.into_inner();
+    let pb::RecallResponse { answer, feature, program_feature, standing } = response.into_inner();
     let record = answer.ok_or(PeerRecordError::Unknown)?;
     // A peer of release 0.3.0 names no founding, and answers from its records whatever the caller's founding is.
     let has_cluster =
@@ -82,5 +84,6 @@ pub async fn ask_peer_record(
         feature,
         program_feature: program_feature.max(feature),
         other_founding,
+        standing: standing.filter(|_| other_founding.is_none()),
     })
 }

@@ -41,7 +41,7 @@ impl Drop for Shared {
     fn drop(&mut self) {
         // The end of a leader's stream can mean that the leader has died, so wake the task for early elections.
         if self.vote.get().is_some() {
-            self.member.stream_ended().notify_one();
+            self.member.stream_ended().send_replace(std::time::Instant::now());
         }
     }
 }

@@ -332,6 +332,7 @@ impl RaftRpc for RaftService {
     ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
         let from = self.admit(&request)?;
         let serving = self.serving()?;
+        let is_by_operator = request.get_ref().is_by_operator;
         let request = convert::transfer_from_pb(request.get_ref())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let leader = request.from_leader();
@@ -341,8 +342,12 @@ impl RaftRpc for RaftService {
         // A stopping member refuses to become the leader, because it would exit right after the election. A transfer to
         // another member still goes to Raft: it ends the old leader's lease here, so that this member can vote for the
         // successor.
-        if self.member.is_stopping() && *request.to_node_id() == self.member.identity().member_id.0 {
+        let is_successor = *request.to_node_id() == self.member.identity().member_id.0;
+        if is_successor && self.member.is_stopping() {
             return Ok(Response::new(pb::TransferLeaderResponse { accepted: false }));
+        }
+        if is_successor && is_by_operator {
+            serving.note_operators_choice(leader.leader_id.term.saturating_add(1));
         }
         let result = serving.raft.handle_transfer_leader(request).await.map_err(|error| stopped(&error))?;
         Ok(Response::new(pb::TransferLeaderResponse { accepted: result.is_ok() }))
@@ -353,7 +358,7 @@ impl RaftRpc for RaftService {
     ///
     /// The answer is the caller's highest stamp, or `NeverSeen` if none is recorded, or `StillSealed` while this
     /// member's log, which has the records, is not open. The records say nothing about a caller of another founding, who gets
-    /// `OtherFounding`. The response's metadata names this member's founding.
+    /// `OtherFounding`. The response's metadata names this member's founding. The caller's standing tells a removed member of its removal.
     async fn recall(
         &self,
         request: Request<pb::RecallRequest>,
@@ -373,9 +378,14 @@ impl RaftRpc for RaftService {
             }
             _ => record.into(),
         };
+        let standing = self.member.standing_of(from).filter(|_| !matches!(answer, Answer::OtherFounding(_)));
         let feature = self.member.offered_features().version();
-        let mut response =
-            Response::new(pb::RecallResponse { answer: Some(answer), feature, program_feature: FEATURE });
+        let mut response = Response::new(pb::RecallResponse {
+            answer: Some(answer),
+            feature,
+            program_feature: FEATURE,
+            standing,
+        });
         own.iter().for_each(|own| own.add_to(response.metadata_mut()));
         Ok(response)
     }

@@ -11,6 +11,7 @@ mod names;
 mod operator;
 mod places;
 mod restore;
+mod successors;
 
 use std::fmt::Debug;
 

@@ -1,5 +1,7 @@
 //! The state of a tenant on this member. It follows from what the member holds, never from what a probe has found.
 
+use std::collections::BTreeSet;
+
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::v1::TenantState;
 
@@ -62,6 +64,29 @@ impl Tenants {
             status.damage = status.damage.or_else(|| Some(lock.damage.report()?.cause));
         }
         status
+    }
+
+    /// The tenants whose key this member holds, and of which it has an undamaged database. Idle tenants are not among them.
+    pub fn served(&self) -> BTreeSet<TenantId> {
+        let slots = self.databases.slots();
+        let locks = slots.iter().filter_map(|slot| slot.lock()).filter(|lock| !lock.damage.is_found());
+        let open = locks.filter(|lock| lock.key_state.state_and_version().0 == TenantState::Open);
+        open.map(|lock| lock.key_state.id()).collect()
+    }
+
+    /// Has the key of a tenant fetched if the tenant is idle, because this member may become the leader. Doesn't wait for the key.
+    ///
+    /// Returns `Open` if this member could serve the tenant now, `Opening` while the key is being fetched, and otherwise the obstacle. A
+    /// tenant without databases on this member is `Open`.
+    pub fn prepare_to_serve(&self, tenant: TenantId) -> TenantState {
+        let slots = self.slots(tenant);
+        let mut locks = slots.iter().filter_map(|slot| slot.lock());
+        if locks.clone().any(|lock| lock.damage.is_found()) {
+            return TenantState::Damaged;
+        }
+        let Some(lock) = locks.next() else { return TenantState::Open };
+        lock.key_state.want_for_backlog();
+        lock.key_state.state_and_version().0
     }
 
     /// About how many bytes a tenant's documents, indexes and events take on this member. Opens no database.
