@@ -10,8 +10,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bson::{Document, doc};
 use coffer_client::InsertManyOptions;
+use coffer_cluster_tests::dev_kms::{HOME_REGION, OTHER_REGION};
 use coffer_cluster_tests::mongo_connection::{MongoConnection, refusal_code};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_keyring::MemberId;
+use coffer_keyring::kms::Region;
+use coffer_keyring::kms::local::LocalFault;
 use rustix::fs::{CWD, Mode, OFlags};
 
 use crate::tenants::create;
@@ -129,6 +133,29 @@ async fn members_whose_disks_hang_return_no_document_after_a_revocation_and_exit
     let count = cluster.client()?.database("shop").run_command(&doc! { "count": "c" }).await?;
     ensure!(count.get_i32("n")? == 10);
     cluster.finish_expecting(&DENIALS)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_a_hung_disk_and_no_key_service_adopts_the_denial_of_its_peers() -> anyhow::Result<()> {
+    let mut cluster = ClusterBuilder::new("kill-switch-adopted").chaos_build().start().await?;
+    let leader = cluster.leader().await?;
+    let victim = cluster.ids().into_iter().find(|id| *id != leader).context("a follower")?;
+    cluster.member(victim).chaos("disk hang").await?;
+    for region in [HOME_REGION, OTHER_REGION] {
+        cluster.kms().admin().set_fault_for(MemberId(victim), &Region::parse(region)?, LocalFault::Outage)?;
+    }
+    // The outage is an event for the audit log, whose writer now hangs. The victim's alert reaches the leader together with that log's head.
+    wait_for("the victim's alert on the leader", SOON, async || {
+        let alerts = cluster.coffer(&["alerts"]).await.map_err(|error| format!("{error:#}"))?.stdout;
+        alerts.contains("kms_unreachable").then_some(()).ok_or(alerts)
+    })
+    .await?;
+    cluster.member(victim).status().await?;
+    cluster.kms().disable()?;
+    for (id, status) in cluster.all_exited(SOON).await? {
+        ensure!(status.code() == Some(REVOKED), "member {id} ended with {status}");
+    }
+    cluster.finish_expecting(&[&DENIALS[..], &["kms_unreachable"]].concat())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,6 +4,7 @@
 //! - One line is written and synced at a time, so that a crash leaves at most one incomplete line.
 //! - `LogWriter::segments` has the durable length of each segment. After a failed write, the file is truncated to that
 //!   length before the next write.
+//! - [`AuditLog::head`] never waits for a write, so async code may call it. Every other method can wait for the disk.
 #![expect(clippy::disallowed_types, reason = "the poison shows that a write may be half done")]
 
 use std::collections::VecDeque;
@@ -44,6 +45,8 @@ pub struct AuditLog {
     limits: AuditLimits,
     disk: Arc<dyn Disk>,
     state: Mutex<LogWriter>,
+    /// A copy of the writer's head, whose lock is never held during a write.
+    head: parking_lot::Mutex<AuditHead>,
 }
 
 struct LogWriter {
@@ -99,7 +102,8 @@ impl AuditLog {
         let mut state =
             LogWriter { key, head: AuditHead::default(), segments, file: None, broken: false, lost: 0 };
         let removed_bytes = recover_tail(dir, &mut state, &*disk)?;
-        let log = Self { dir: dir.to_owned(), limits, disk, state: Mutex::new(state) };
+        let head = parking_lot::Mutex::new(state.head);
+        let log = Self { dir: dir.to_owned(), limits, disk, state: Mutex::new(state), head };
         if removed_bytes > 0 {
             log.append(AuditEvent::new(AuditAction::TailHealed { bytes: removed_bytes }))?;
         }
@@ -120,6 +124,7 @@ impl AuditLog {
     pub fn append(&self, event: AuditEvent) -> Result<AuditHead, AuditError> {
         let mut state = self.state();
         let written = self.append_event(&mut state, event);
+        *self.head.lock() = state.head;
         if written.is_err() {
             state.lost = state.lost.saturating_add(1);
         }
@@ -129,7 +134,7 @@ impl AuditLog {
 
     /// The current head of the log. Peers record heads, so that truncating or replacing the log can be detected.
     pub fn head(&self) -> AuditHead {
-        self.state().head
+        *self.head.lock()
     }
 
     /// The number of lost events that the log doesn't mention yet.
@@ -442,4 +447,18 @@ fn write_synced(file: &dyn DiskFile, bytes: &[u8], at: u64) -> io::Result<()> {
 
 fn sync_dir(disk: &dyn Disk, dir: &Path) -> Result<(), AuditError> {
     disk.sync_dir(dir).map_err(AuditError::io("sync", dir))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_head_is_known_while_a_write_has_the_log_locked() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = AuditLog::open(dir.path(), None).unwrap();
+        let head = log.append(AuditEvent::new(AuditAction::Started { version: "1".to_owned() })).unwrap();
+        let _write = log.state();
+        assert_eq!(log.head(), head);
+    }
 }

@@ -58,10 +58,12 @@ impl Keyring {
         }
         let secret = self.key_factory().new_secret()?;
         let wrapped = self.key_factory().wrap_master(&secret, kms, cmk, region).await;
-        let (wrap, requests) = wrapped.inspect_err(|error| {
-            let version = self.body().next_master_version().unwrap_or_default();
-            self.report_wrap_failure(AuditAction::MasterWrapped { version }, cmk, region, error);
-        })?;
+        if let Err(error) = &wrapped {
+            let action =
+                AuditAction::MasterWrapped { version: self.body().next_master_version().unwrap_or_default() };
+            self.report(wrap_failed_event(action, cmk, region, error)).await?;
+        }
+        let (wrap, requests) = wrapped?;
         let keyring = self.clone();
         Ok(blocking(move || keyring.switch_master(secret, wrap, requests, round)).await?)
     }
@@ -72,14 +74,14 @@ impl Keyring {
     /// # Errors
     /// As [`Keyring::rotate_master`].
     pub async fn rewrap_master(&self, kms: &dyn Kms, region: &Region) -> Result<(), UnsealError> {
-        let master = self.writer().master.clone();
-        let old = self.wrap_info();
-        let (Some(master), Some(old)) = (master, old) else { return Err(KeystoreError::NoKeys.into()) };
+        let master = self.current_master().await?;
+        let old = self.wrap_info().ok_or(KeystoreError::NoKeys)?;
         let wrapped = self.key_factory().wrap_master(&master.key.secret, kms, &old.cmk, region).await;
-        let (wrap, requests) = wrapped.inspect_err(|error| {
+        if let Err(error) = &wrapped {
             let action = AuditAction::MasterRewrapped { version: master.key.version };
-            self.report_wrap_failure(action, &old.cmk, region, error);
-        })?;
+            self.report(wrap_failed_event(action, &old.cmk, region, error)).await?;
+        }
+        let (wrap, requests) = wrapped?;
         let keyring = self.clone();
         blocking(move || keyring.switch_wrap(&master, wrap, &requests)).await?;
         Ok(())
@@ -91,7 +93,7 @@ impl Keyring {
     /// # Errors
     /// As [`Keyring::rotate_master`].
     pub async fn wrap_for_standby(&self, kms: &dyn Kms, standby: &KeyName) -> Result<(), UnsealError> {
-        let master = self.writer().master.clone().ok_or(KeystoreError::NoKeys)?;
+        let master = self.current_master().await?;
         let (wrap, requests) =
             self.key_factory().wrap_master(&master.key.secret, kms, standby, standby.region()).await?;
         let keyring = self.clone();
@@ -199,9 +201,20 @@ impl Keyring {
         self.commit(&mut writer, body, events, |_| ())
     }
 
-    /// Records in the audit log that KMS failed to wrap the next master key, or to rewrap the current master key.
-    fn report_wrap_failure(&self, action: AuditAction, cmk: &KeyName, region: &Region, error: &UnsealError) {
-        self.inner.forwarder.notify(vec![wrap_failed_event(action, cmk, region, error)]);
+    /// Passes `event` to the audit log, whose write waits for the disk.
+    async fn report(&self, event: AuditEvent) -> Result<(), KeystoreError> {
+        let keyring = self.clone();
+        blocking(move || {
+            keyring.inner.forwarder.notify(vec![event]);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the master key after a running change of the keystore, which waits for the disk.
+    async fn current_master(&self) -> Result<Arc<Master>, KeystoreError> {
+        let keyring = self.clone();
+        blocking(move || keyring.writer().master.clone().ok_or(KeystoreError::NoKeys)).await
     }
 
     /// Derives the keystore's MAC key from a master key, and returns both.

@@ -37,8 +37,6 @@ struct Inner {
     writer: Mutex<Option<JoinHandle<()>>>,
     /// The number of events that were lost to a full queue, and that the log doesn't mention yet.
     lost: AtomicU64,
-    /// The number of the last line. Kept here because the log itself is locked while waiting for the disk.
-    lines: AtomicU64,
 }
 
 impl Audit {
@@ -52,7 +50,6 @@ impl Audit {
                 queue: Mutex::default(),
                 writer: Mutex::default(),
                 lost: AtomicU64::new(0),
-                lines: AtomicU64::new(0),
             })
         };
         Self { inner: log("write"), access: log("write access") }
@@ -65,7 +62,7 @@ impl Audit {
         self.access.open(&dir.with_file_name(ACCESS_DIR));
     }
 
-    /// Authenticates lines under this key from now on.
+    /// Authenticates lines under this key from now on. Waits for a running write.
     pub fn set_key(&self, key: Option<AuditKey>) {
         for log in self.log().into_iter().chain(self.access_log()) {
             log.set_key(key.clone());
@@ -86,14 +83,14 @@ impl Audit {
         self.access.log.get()
     }
 
-    /// Returns the head of the key log; the empty head if the log is not open.
+    /// Returns the head of the key log; the empty head if the log is not open. Never waits.
     pub fn head(&self) -> AuditHead {
         self.inner.log.get().map(AuditLog::head).unwrap_or_default()
     }
 
     /// The numbers of the last lines of the key log and of the access log. Never waits.
     pub fn lines(&self) -> [u64; 2] {
-        [&self.inner, &self.access].map(|log| log.lines.load(Ordering::Relaxed))
+        [&self.inner, &self.access].map(|log| log.log.get().map_or(0, |log| log.head().lines))
     }
 
     /// Returns the sink for the keyring's events. The sink bypasses the queue, and writes events before returning.
@@ -131,7 +128,6 @@ impl Inner {
             Ok(log) => log,
             Err(error) => return self.alerts.raise(AlertKind::Audit, self.subject, error.to_string()),
         };
-        self.lines.store(log.head().lines, Ordering::Relaxed);
         if self.log.set(log).is_err() {
             unreachable!("the boot opens the audit log once");
         }
@@ -184,10 +180,7 @@ impl AuditSink for Inner {
         for event in lost.into_iter().chain(events) {
             let action = format!("{:?}", event.action);
             match log.append(event) {
-                Ok(head) => {
-                    self.lines.fetch_max(head.lines, Ordering::Relaxed);
-                    self.alerts.resolve(AlertKind::Audit, self.subject);
-                }
+                Ok(_) => self.alerts.resolve(AlertKind::Audit, self.subject),
                 Err(error) => {
                     tracing::error!(action, %error, "an event is missing in the audit log");
                     self.alerts.raise(AlertKind::Audit, self.subject, error.to_string());

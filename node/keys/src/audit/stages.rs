@@ -28,9 +28,12 @@ pub async fn begin(audit: &Audit, key: &Arc<KeyAccess>, dir: PathBuf) {
 pub async fn listen(audit: &Audit, keyring: &Keyring) {
     let audit = audit.clone();
     let keyring = keyring.clone();
-    audit.set_key(keyring.audit_key());
-    // `set_audit` blocks, because it writes the events that the keyring has collected so far.
-    if let Err(error) = tokio::task::spawn_blocking(move || keyring.set_audit(audit.sink())).await {
+    // Both steps wait for the disk: `set_audit` writes the events that the keyring has collected so far.
+    let connect = move || {
+        audit.set_key(keyring.audit_key());
+        keyring.set_audit(audit.sink());
+    };
+    if let Err(error) = tokio::task::spawn_blocking(connect).await {
         tracing::error!(%error, "failed to connect the keyring's events to the audit log");
     }
 }

@@ -9,7 +9,7 @@ use coffer_keyring::kms::{Finding, KeyName, Kms, MultiRegion, Region, Service, h
 use coffer_keyring::{MemberId, WrapInfo};
 use coffer_proto::internal::v1::SettingsRecord;
 use coffer_verdict::{Alert, ChangeRefused, KeyStoreRule, WatchedKey};
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -390,10 +390,13 @@ impl KeyAccess {
             (override_ends, kept)
         };
         if override_ends {
-            self.forget_choice();
+            tracing::info!("the new settings of the replica set end the Region override");
+            self.event(&KeyEvent::Chosen { region: None, by: None });
         }
-        if let Some(choice) = kept {
-            self.store_choice(&choice);
+        if (override_ends || kept.is_some())
+            && let Err(error) = self.store_choice(kept.as_ref())
+        {
+            tracing::error!(error, "can't update the stored Region override");
         }
         self.changed();
         kms.map(|_| ())
@@ -442,15 +445,7 @@ impl KeyAccess {
     pub fn choose(&self, region: Option<Region>, by: &str) -> Result<Option<RegionOverride>, String> {
         let version = self.settings().version;
         let choice = region.clone().map(|region| RegionOverride::new(region, version));
-        if let Some(file) = self.choice_file() {
-            let written = match &choice {
-                // A member without a keystore directory keeps the override only in memory.
-                Some(choice) if file.dir_exists() => file.replace(choice),
-                Some(_) => Ok(()),
-                None => file.remove(),
-            };
-            written.map_err(|error| format!("{}: {error}", file.path().display()))?;
-        }
+        self.store_choice(choice.as_ref())?;
         self.state.write().choice.clone_from(&choice);
         self.event(&KeyEvent::Chosen { region, by: Some(by.to_owned()) });
         self.changed();
@@ -532,27 +527,19 @@ impl KeyAccess {
         (state.alerts != *alerts).then(|| std::mem::replace(&mut state.alerts, alerts.clone()))
     }
 
-    fn choice_file(&self) -> Option<MutexGuard<'_, SmallFile>> {
-        self.files.get().map(|files| files.choice.lock())
-    }
-
-    fn store_choice(&self, choice: &RegionOverride) {
-        if let Some(file) = self.choice_file()
-            && file.dir_exists()
-            && let Err(error) = file.replace(choice)
-        {
-            tracing::error!(%error, path = %file.path().display(), "can't store the Region override");
-        }
-    }
-
-    fn forget_choice(&self) {
-        tracing::info!("the new settings of the replica set end the Region override");
-        self.event(&KeyEvent::Chosen { region: None, by: None });
-        if let Some(file) = self.choice_file()
-            && let Err(error) = file.remove()
-        {
-            tracing::error!(%error, path = %file.path().display(), "can't delete the stored Region override");
-        }
+    /// Writes the Region override, or with `None` deletes its file. The callers are async, so other threads take over this thread's tasks.
+    fn store_choice(&self, choice: Option<&RegionOverride>) -> Result<(), String> {
+        let Some(files) = self.files.get() else { return Ok(()) };
+        coffer_storage::blocking(|| {
+            let file = files.choice.lock();
+            let stored = match choice {
+                // A member without a keystore directory keeps the override only in memory.
+                Some(_) if !file.dir_exists() => Ok(()),
+                Some(choice) => file.replace(choice),
+                None => file.remove(),
+            };
+            stored.map_err(|error| format!("{}: {error}", file.path().display()))
+        })
     }
 
     fn changed(&self) {
