@@ -16,6 +16,9 @@ use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::Region;
 use coffer_keyring::kms::local::LocalFault;
+use coffer_proto::internal::v1::ReportKeysRequest;
+use coffer_proto::internal::v1::members_client::MembersClient;
+use coffer_proto::wire::{CLUSTER_ID_METADATA, FROM_METADATA, TO_METADATA};
 use rustix::fs::{CWD, Mode, OFlags};
 
 use crate::tenants::create;
@@ -144,13 +147,15 @@ async fn a_member_with_a_hung_disk_and_no_key_service_adopts_the_denial_of_its_p
     for region in [HOME_REGION, OTHER_REGION] {
         cluster.kms().admin().set_fault_for(MemberId(victim), &Region::parse(region)?, LocalFault::Outage)?;
     }
-    // The outage is an event for the audit log, whose writer now hangs. The victim's alert reaches the leader together with that log's head.
-    wait_for("the victim's alert on the leader", SOON, async || {
-        let alerts = cluster.coffer(&["alerts"]).await.map_err(|error| format!("{error:#}"))?.stdout;
-        alerts.contains("kms_unreachable").then_some(()).ok_or(alerts)
-    })
-    .await?;
-    cluster.member(victim).status().await?;
+    // The outage is an event for the audit log, whose writer now hangs. The leader's routine request reads the head of that log.
+    until_logged(&cluster, victim, "kms_unreachable").await?;
+    let mut request = tonic::Request::new(ReportKeysRequest::default());
+    let metadata = request.metadata_mut();
+    metadata.insert(CLUSTER_ID_METADATA, cluster.member(victim).status().await?.cluster_id.parse()?);
+    metadata.insert(FROM_METADATA, leader.into());
+    metadata.insert(TO_METADATA, victim.into());
+    let mut peer = MembersClient::new(cluster.member(victim).connect().await?);
+    tokio::time::timeout(SOON, peer.report_keys(request)).await??;
     cluster.kms().disable()?;
     for (id, status) in cluster.all_exited(SOON).await? {
         ensure!(status.code() == Some(REVOKED), "member {id} ended with {status}");

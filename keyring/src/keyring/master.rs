@@ -61,7 +61,7 @@ impl Keyring {
         if let Err(error) = &wrapped {
             let action =
                 AuditAction::MasterWrapped { version: self.body().next_master_version().unwrap_or_default() };
-            self.report(wrap_failed_event(action, cmk, region, error)).await?;
+            self.audit(wrap_failed_event(action, cmk, region, error)).await?;
         }
         let (wrap, requests) = wrapped?;
         let keyring = self.clone();
@@ -79,7 +79,7 @@ impl Keyring {
         let wrapped = self.key_factory().wrap_master(&master.key.secret, kms, &old.cmk, region).await;
         if let Err(error) = &wrapped {
             let action = AuditAction::MasterRewrapped { version: master.key.version };
-            self.report(wrap_failed_event(action, &old.cmk, region, error)).await?;
+            self.audit(wrap_failed_event(action, &old.cmk, region, error)).await?;
         }
         let (wrap, requests) = wrapped?;
         let keyring = self.clone();
@@ -202,7 +202,7 @@ impl Keyring {
     }
 
     /// Passes `event` to the audit log, whose write waits for the disk.
-    async fn report(&self, event: AuditEvent) -> Result<(), KeystoreError> {
+    async fn audit(&self, event: AuditEvent) -> Result<(), KeystoreError> {
         let keyring = self.clone();
         blocking(move || {
             keyring.inner.forwarder.notify(vec![event]);
