@@ -13,6 +13,7 @@ use coffer_replica::scheduler::{Rounds, Turn, Work, WorkKind};
 use coffer_replica::state_hash::hash_database;
 use coffer_replica::{PeerCall, Serving};
 use futures::future::join_all;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::hashes::{Comparison, compare as compare_hashes};
@@ -116,5 +117,8 @@ async fn choose_entry(serving: &Serving, id: DatabaseId, watch_time: Duration) -
     let before = databases.published_index();
     sleep(watch_time).await;
     let now = databases.published_index();
-    if databases.writes_end(id) > Some(before + 1) { now + (now - before) + 1 } else { now }
+    let engine = serving.engine.clone();
+    // The call waits while the database is being opened.
+    let writes_end = spawn_blocking(move || engine.databases().writes_end(id)).await.unwrap_or_default();
+    if writes_end > Some(before + 1) { now + (now - before) + 1 } else { now }
 }

@@ -68,3 +68,22 @@ async fn the_jobs_of_a_leader_move_with_the_leadership() {
     .await;
     assert_eq!(job_of(former, "checkpoints").await.unwrap().kind, "storage");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_write_of_the_key_inventory_is_reported_and_retried() {
+    let mut set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let file = set.member(1).serving().engine.databases().data_dir().join(coffer_proto::inventory::FILE);
+    set.kill(1);
+    // The member writes the new content to this path first.
+    let obstacle = file.with_extension("new");
+    drop(std::fs::remove_file(&obstacle));
+    drop(std::fs::remove_file(&file));
+    std::fs::create_dir(&obstacle).unwrap();
+    let member = set.start_member(1).await;
+    let job = async || job_of(member, "key_inventory_file").await.unwrap();
+    until("the failure", || async { job().await.state == "failing" }).await;
+    assert!(job().await.last_error.starts_with("can't write keyring/inventory.json: "));
+
+    std::fs::remove_dir(&obstacle).unwrap();
+    until("the retry", || async { job().await.failures == 0 && file.exists() }).await;
+}

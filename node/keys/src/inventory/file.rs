@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 
 pub(super) struct InventoryFile {
     path: PathBuf,
-    /// Whether the last write has failed. The lock also serializes the writes.
-    has_failed: Mutex<bool>,
+    /// Serializes the writes.
+    writing: Mutex<()>,
 }
 
 impl InventoryFile {
     pub(super) fn new(data_dir: &Path) -> Self {
-        Self { path: data_dir.join(FILE), has_failed: Mutex::new(false) }
+        Self { path: data_dir.join(FILE), writing: Mutex::new(()) }
     }
 
     pub(super) fn read(&self) -> Option<KeyInventory> {
@@ -31,16 +31,9 @@ impl InventoryFile {
 
     /// Writes the inventory that `latest` returns. `latest` is called under the lock, so an older inventory never
     /// overwrites a newer inventory. Blocks.
-    pub(super) fn write(&self, latest: impl FnOnce() -> Option<KeyInventory>) {
-        let mut has_failed = self.has_failed.lock();
-        let Some(list) = latest() else { return };
-        let written = self.replace(&list);
-        if let Err(error) = &written
-            && !*has_failed
-        {
-            tracing::warn!(%error, path = %self.path.display(), "can't write the list of keys");
-        }
-        *has_failed = written.is_err();
+    pub(super) fn write(&self, latest: impl FnOnce() -> Option<KeyInventory>) -> io::Result<()> {
+        let _writing = self.writing.lock();
+        latest().map_or(Ok(()), |list| self.replace(&list))
     }
 
     fn replace(&self, list: &KeyInventory) -> io::Result<()> {

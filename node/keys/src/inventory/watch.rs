@@ -1,6 +1,7 @@
 //! Keeps the key inventory current, in every state of the member.
 
 use std::collections::HashMap;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,30 +32,38 @@ const SLOW_CHECK_INTERVALS: u32 = 120;
 /// default.
 const REWRITE_INTERVALS: u32 = 20;
 
-/// Starts the job that updates the inventory, until the member drains. `interval` is the probe interval of the customer key.
+/// Starts the jobs that update the inventory and its file, until the member drains. `interval` is the probe interval of the customer key.
 pub fn watch(keys: &Arc<Keys>, data_dir: PathBuf, interval: Duration) {
     keys.inventory.file.get_or_init(|| InventoryFile::new(&data_dir));
+    let jobs = keys.member.runner().process();
+    // The file has a job of its own, so that the inventory stays current while the disk hangs. That job waits for its first wake-up.
+    let file_is_due = Sender::new(());
+    let job = Job::new("key_inventory_file").wake_on(file_is_due.subscribe()).first_after(Duration::MAX);
+    jobs.start(job, keys.clone(), |keys| Box::pin(write_file(keys)));
     let answered = Sender::new(Vec::new());
     let job = Job::new("key_inventory").wake_on(answered.subscribe());
     let watcher = Watcher {
         keys: keys.clone(),
         interval,
         written: None,
+        file_is_due,
         due: HashMap::new(),
         requests: JoinSet::new(),
         answered,
         verdicts: Vec::new(),
         compiled: None,
     };
-    keys.member.runner().process().start(job, watcher, |watcher| Box::pin(watcher.step()));
+    jobs.start(job, watcher, |watcher| Box::pin(watcher.step()));
 }
 
 /// The state of the job that updates the inventory.
 struct Watcher {
     keys: Arc<Keys>,
     interval: Duration,
-    /// The content of the inventory's file, and when the file was written; `None` until the file was read.
+    /// The inventory that was last read from the file or ordered to be written, and the time of that; `None` until the file was read.
     written: Option<(Option<KeyInventory>, Instant)>,
+    /// Wakes the job that writes the file.
+    file_is_due: Sender<()>,
     /// When each replica is described next, by its ARN; `None` while a request is running.
     due: HashMap<String, Option<Instant>>,
     /// The requests to key services. No step waits for a request, so that a silent Region delays no other.
@@ -104,7 +113,7 @@ impl Watcher {
         let max_age = self.interval * REWRITE_INTERVALS;
         if self.written.as_ref().is_none_or(|(written, at)| *written != content || at.elapsed() > max_age) {
             self.written = Some((content, now));
-            save(&keys);
+            self.file_is_due.send_replace(());
         }
         failures.then(Next::After(POLL_INTERVAL.min(self.interval).saturating_sub(now.elapsed())))
     }
@@ -160,12 +169,24 @@ fn is_gone(key: &InventoryKey) -> bool {
 /// Logs which data is still readable, for a member that stops after a revocation. Waits for neither KMS nor the disk.
 pub fn report(keys: &Arc<Keys>) {
     keys.inventory.get().iter().flat_map(inventory::lines).for_each(|line| tracing::warn!("{line}"));
-    save(keys);
+    let keys = keys.clone();
+    drop(spawn_blocking(move || {
+        save(&keys).inspect_err(|error| tracing::warn!(%error, "can't write the list of keys"))
+    }));
 }
 
-fn save(keys: &Arc<Keys>) {
+/// Writes the inventory to its file. Blocks.
+fn save(keys: &Keys) -> io::Result<()> {
+    keys.inventory.file.get().map_or(Ok(()), |file| file.write(|| keys.inventory.get()))
+}
+
+/// The step of the job that writes the inventory's file.
+async fn write_file(keys: &Arc<Keys>) -> Step {
     let keys = keys.clone();
-    drop(spawn_blocking(move || keys.inventory.file.get().map(|file| file.write(|| keys.inventory.get()))));
+    let Err(error) = spawn_blocking(move || save(&keys)).await? else { return Ok(Next::OnWake) };
+    let failure = JobError::new(&error).context(format_args!("can't write {}", inventory::FILE));
+    // A full disk raises `disk_reserve`.
+    Err(if error.kind() == io::ErrorKind::StorageFull { failure.alerted_elsewhere() } else { failure })
 }
 
 fn without_times(mut list: KeyInventory) -> KeyInventory {
