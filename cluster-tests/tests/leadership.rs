@@ -318,7 +318,11 @@ async fn a_leader_that_is_paused_for_longer_than_its_lease_stays() -> anyhow::Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_reaches_only_a_minority_lets_that_minority_vote() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("partial-partition").members(4).network(1).start().await?;
+    let builder =
+        ClusterBuilder::new("partial-partition").members(4).network(1).chaos_build().settings(|settings| {
+            settings.text("stop.close_timeout", "5m");
+        });
+    let mut cluster = builder.start().await?;
     let leader = cluster.leader().await?;
     // The two members that lose the leader need the vote of the one that still hears it.
     let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
@@ -334,8 +338,9 @@ async fn a_leader_that_reaches_only_a_minority_lets_that_minority_vote() -> anyh
     })
     .await?;
 
-    // A member that is cut off at its removal learns of the removal when the network heals.
+    // A member that is cut off at its removal learns of the removal when the network heals, and doesn't wait for its disk.
     network.isolate(leader);
+    cluster.member(leader).chaos("disk hang").await?;
     let admin = cluster.member(others[0]).client()?.admin();
     wait_for("the removal", SOON, async || match admin.remove_member(leader).await {
         Err(error) if !error.to_string().contains("has no member") => Err(error.to_string()),

@@ -101,7 +101,7 @@ impl Peers {
             self.round(
                 &silent,
                 "the rollback check needs answers from a majority of the members, including this one. Start them. If they have moved, \
-                 put their new addresses into cluster.members, and restart this member",
+                 put their new addresses into cluster.members, and restart this member. If this member was removed, stop it",
             )
             .await?;
             self.member.check_standings(&self.standings)?;

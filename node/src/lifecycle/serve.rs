@@ -107,7 +107,9 @@ pub(super) async fn serve(
         }
         End::Asked | End::Expelled(_) | End::KeyLingers(_) | End::Revoked(_) => false,
     };
-    host.process.end_after(config.stop.longest(), exit, restart);
+    // An expelled member hands over nothing and closes nothing, so a hung disk must not keep its process for the timeouts of these steps.
+    let limit = if matches!(end, End::Expelled(_)) { Duration::ZERO } else { config.stop.longest() };
+    host.process.end_after(limit, exit, restart);
     let is_abrupt = matches!(end, End::Failed(_) | End::KeyLingers(_) | End::Expelled(_));
     let reason = match end {
         End::Asked => "stopping on request".to_owned(),
