@@ -39,3 +39,40 @@ impl Applier {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use coffer_keyring::DatabaseId;
+    use coffer_testkit::chaos::ChaosDisk;
+
+    use super::*;
+    use crate::{
+        StorageOptions,
+        testing::{TestNode, commands::create_database, keyring},
+    };
+
+    #[test]
+    fn overfull_write_buffers_are_flushed_before_more_is_applied() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = ChaosDisk::with_journal(&dir.path().join("journal")).unwrap();
+        let small = StorageOptions::small(dir.path().join("member-1"));
+        let options = StorageOptions { disk: Arc::new(disk.clone()), write_buffer_bytes: 0, ..small };
+        let mut node = TestNode::try_open_with(options, keyring(dir.path(), 1)).unwrap();
+        let id = DatabaseId(node.run(create_database("shop")).database_id);
+        let databases = node.engine.databases();
+        let instance = databases.instance(id).unwrap();
+        let is_overfull = || databases.opener().write_buffer_usage() > 2 * DATABASE_MEMTABLE_BYTES;
+
+        // Two full memtables and the start of a third, of which the first is slow to flush.
+        disk.set_faults(|faults| faults.slow_sync = Duration::from_millis(500));
+        let value = vec![0; 1 << 20];
+        (0..140).for_each(|key| instance.db().put([b'z', key], &value).unwrap());
+        while is_overfull() && instance.db().property_int_value(NUM_RUNNING_FLUSHES).unwrap() == Some(0) {
+            thread::yield_now();
+        }
+        node.engine.applier().wait_for_flushes();
+        assert!(!is_overfull());
+    }
+}
