@@ -40,6 +40,10 @@ const MOST_AT_ONCE: usize = 100;
 /// The limit on the bytes of entries that are read from the log at a time. A larger entry is read alone.
 const MOST_BYTES_AT_ONCE: u64 = 4 << 20;
 
+/// From this size on, a group of entries leaves notable free memory with the allocator: messages, the log, memtables and compactions
+/// have each had a copy.
+const LARGE_BYTES: usize = 1 << 20;
+
 /// An entry, and on its leader the way to its caller.
 type Ready = (Committed, Option<ApplyResponder<TypeConfig>>);
 
@@ -57,6 +61,9 @@ impl StateMachine {
     /// Applies the entries of `group`, each as soon as this member's log has synced it.
     async fn apply_when_flushed(&self, group: Vec<Ready>) -> io::Result<()> {
         let is_short = self.is_short(&group);
+        if group.iter().map(|(entry, _)| entry.bytes).sum::<usize>() >= LARGE_BYTES {
+            blocking(|| self.engine.databases().options().memory.trim());
+        }
         let mut group = group.into_iter().peekable();
         while let Some((first, _)) = group.peek() {
             let index = first.log_id.index;

@@ -230,6 +230,12 @@ impl Budget {
         Ok(())
     }
 
+    /// Returns the allocator's free pages to the system if the process is close to its limit. Call this during work that frees much
+    /// memory which was never booked, because the allocator keeps free pages for ten seconds.
+    pub fn trim(&self) {
+        self.is_process_full(0);
+    }
+
     /// Whether `more` would take the process close to its limit. A fifth of the budget is left for what grows without asking.
     fn is_process_full(&self, more: usize) -> bool {
         let Some(process) = self.0.process.get() else { return false };

@@ -200,6 +200,20 @@ fn free_pages_are_returned_before_the_process_counts_as_full() {
 }
 
 #[test]
+fn a_trim_returns_free_pages_only_close_to_the_limit() {
+    static RESIDENT: AtomicUsize = AtomicUsize::new(0);
+    let budget = Budget::new(LIMIT, 4);
+    let resident = || RESIDENT.load(Ordering::Relaxed);
+    let purge = || RESIDENT.store(0, Ordering::Relaxed);
+    budget.set_process(Process { other_parts: 0, resident, purge });
+    for (before, after) in [(LIMIT / 2, LIMIT / 2), (LIMIT, 0)] {
+        RESIDENT.store(before, Ordering::Relaxed);
+        budget.trim();
+        assert_eq!(resident(), after);
+    }
+}
+
+#[test]
 fn another_consumer_gets_its_share_at_once_and_the_next_turn_although_the_queue_is_full() {
     let budget = Budget::new(LIMIT, 1);
     let first = account(&budget);

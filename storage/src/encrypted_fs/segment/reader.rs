@@ -18,6 +18,9 @@ pub(super) struct Place {
     pub(super) index: u32,
 }
 
+/// The largest record for which memory is taken before the record is read. No entry of the log is larger.
+const MOST_RESERVED: usize = 64 << 20;
+
 /// Reads a segment from one of its frames on.
 pub(crate) struct SegmentReader {
     pub(super) segment: Arc<Segment>,
@@ -66,12 +69,17 @@ impl SegmentReader {
 
     fn next_valid(&mut self) -> Result<Option<Bytes>> {
         loop {
-            if let Some((length, rest)) = self.plain.split_first_chunk::<LENGTH_BYTES>()
-                && let length = u32::from_le_bytes(*length) as usize
-                && rest.len() >= length
-            {
-                self.plain.advance(LENGTH_BYTES);
-                return Ok(Some(self.plain.split_to(length).freeze()));
+            if let Some((length, rest)) = self.plain.split_first_chunk::<LENGTH_BYTES>() {
+                let length = u32::from_le_bytes(*length) as usize;
+                let missing = length.saturating_sub(rest.len());
+                if missing == 0 {
+                    self.plain.advance(LENGTH_BYTES);
+                    return Ok(Some(self.plain.split_to(length).freeze()));
+                }
+                // A buffer that grew frame by frame would leave as much memory again with the allocator.
+                if length <= MOST_RESERVED {
+                    self.plain.reserve(missing + FRAME_OVERHEAD);
+                }
             }
             if self.plain.is_empty() {
                 self.whole = self.next;
