@@ -31,8 +31,8 @@ impl LineQueue {
         Self { capacity, state: Mutex::new(state), has_lines: Condvar::new(), is_written: Condvar::new() }
     }
 
-    /// Waits for lines, and writes them to `destination`, however long that takes. Once `destination` takes lines again, returns how
-    /// many were dropped since the last such report.
+    /// Waits for lines, and writes them to `destination`, however long that takes. Returns how many lines were dropped since
+    /// the last such report, once a line that says so would itself get through. Until then, returns 0.
     pub(super) fn write_next(&self, destination: &mut impl Write) -> u64 {
         let mut state = self.state.lock();
         self.has_lines.wait_while(&mut state, |state| state.waiting.is_empty());
@@ -46,7 +46,10 @@ impl LineQueue {
         state.is_writing = false;
         state.dropped += failed;
         self.is_written.notify_all();
-        if failed > 0 { 0 } else { state.dropped - std::mem::replace(&mut state.reported, state.dropped) }
+        if failed > 0 || state.waiting.len() > self.capacity / 2 {
+            return 0;
+        }
+        state.dropped - std::mem::replace(&mut state.reported, state.dropped)
     }
 
     /// Waits until no line is left to write, for `limit` at most.
@@ -99,6 +102,25 @@ mod tests {
         log(&queue, "five\n");
         assert_eq!(queue.write_next(&mut written), 0);
         assert_eq!((&written[..], queue.dropped()), (&b"one\ntwo\nfive\n"[..], 2));
+    }
+
+    #[test]
+    fn a_loss_is_reported_only_when_the_queue_has_room_for_the_report() {
+        /// A destination during whose write the queue overflows.
+        struct Stalled<'a>(&'a LineQueue);
+        impl Write for Stalled<'_> {
+            fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+                (0..5).for_each(|_| log(self.0, "line\n"));
+                Ok(line.len())
+            }
+            fn flush(&mut self) -> io::Result<()> {
+                Ok(())
+            }
+        }
+        let queue = LineQueue::new(10);
+        log(&queue, "one\n");
+        assert_eq!(queue.write_next(&mut Stalled(&queue)), 0);
+        assert_eq!(queue.write_next(&mut Vec::new()), 3);
     }
 
     #[test]

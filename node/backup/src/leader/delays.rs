@@ -23,6 +23,10 @@ const TOLERATED_INTERVALS: u32 = 6;
 /// down. The timeout is long because incremental backups continue in the old chain meanwhile.
 const CHAIN_TIMEOUT: Duration = Duration::from_hours(23);
 
+/// How long one shipment of the log may take before an alert is raised, if that is longer than the tolerated intervals. A store that
+/// doesn't answer causes the first failure only after several timeouts of 90 s.
+const SHIPMENT_LIMIT: Duration = Duration::from_mins(1);
+
 /// A failure that delays backups.
 pub(crate) struct Delay {
     pub(crate) text: String,
@@ -40,7 +44,16 @@ pub(crate) fn all(backups: &Backups) -> impl Iterator<Item = Delay> {
     let of_chain = lock(&backups.leading.chain_problem).clone();
     let of_chain = of_chain.map(|(since, text)| Delay { text, is_overdue: since.elapsed() > CHAIN_TIMEOUT });
     let jobs = [LOG, COORDINATION, SURVEY, DELETIONS, STANDBY_KEY, TENANT_WRAPS];
-    jobs.into_iter().filter_map(|name| of_job(backups, name)).chain(of_chain)
+    let shipping = backups.member.runner().report(LOG).and_then(|report| report.running_since);
+    let of_shipment = shipping.and_then(|since| of_shipment(since.elapsed(), backups.limits.ship_interval));
+    jobs.into_iter().filter_map(|name| of_job(backups, name)).chain(of_shipment).chain(of_chain)
+}
+
+/// The delay that a shipment of the log causes after it has `lasted` so long without a result.
+fn of_shipment(lasted: Duration, ship_interval: Duration) -> Option<Delay> {
+    let text = "a shipment of the log doesn't end: the store or this member's disk doesn't answer";
+    let is_overdue = lasted > SHIPMENT_LIMIT.max(ship_interval * TOLERATED_INTERVALS);
+    is_overdue.then(|| Delay { text: text.to_owned(), is_overdue })
 }
 
 /// The delay that the job `name` causes, if that job is failing.
@@ -51,4 +64,23 @@ pub(crate) fn of_job(backups: &Backups, name: &str) -> Option<Delay> {
         text: text.to_owned(),
         is_overdue: lasted > backups.limits.ship_interval * TOLERATED_INTERVALS,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shipment_without_a_result_is_overdue_after_a_minute_or_six_intervals() {
+        for (lasted, interval, expected) in
+            [(59, 1, false), (61, 1, true), (61, 10, true), (61, 20, false), (121, 20, true)]
+        {
+            let delay = of_shipment(Duration::from_secs(lasted), Duration::from_secs(interval));
+            assert_eq!(
+                delay.is_some_and(|delay| delay.is_overdue),
+                expected,
+                "{lasted} s with an interval of {interval} s"
+            );
+        }
+    }
 }

@@ -163,6 +163,10 @@ async fn writes_with_a_collation_are_refused_while_a_member_is_older() {
     let record = Features::OWN.record_id().unwrap();
     until("the version is recorded", || async { serving.engine.system().recorded_features().is_some() })
         .await;
+    // A job of the leader would write the record again for a member that is downgraded.
+    let jobs = leader.member.runner().serving();
+    jobs.stop();
+    jobs.ended().await;
     let stamp = PeerStamp { incarnation: u64::MAX, feature: 4, ..PeerStamp::default() };
     serving.log.peer_memory().note(older, &stamp);
     assert_eq!(serving.features(), Features::OWN, "what a peer tells doesn't lower the version in force");
