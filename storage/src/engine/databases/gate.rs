@@ -72,7 +72,7 @@ impl Gate<'_> {
         }
         let key_state = self.0.key_state(TenantId(tenant.id));
         // Locking the databases waits for the disk, and no request may be served meanwhile.
-        if let Some(refusal) = key_state.refusal_while_locking() {
+        if let Some(refusal) = key_state.refusal_until_withdrawn() {
             return Err(refusal);
         }
         // A tenant without its key is refused by the database's lock, and doesn't pay for that.

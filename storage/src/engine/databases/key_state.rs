@@ -158,6 +158,15 @@ impl TenantKeyState {
         self.state.read().refusal_while_locking().cloned()
     }
 
+    /// As [`Self::refusal_while_locking`], but only until the key is withdrawn. From then on the databases refuse requests themselves, and
+    /// allow a drop although a reader still holds the key.
+    pub fn refusal_until_withdrawn(&self) -> Option<DocumentError> {
+        let state = self.state.read();
+        let refusal = state.refusal_while_locking()?;
+        let is_withdrawn = matches!(&*state, KeyState::Refused { former, .. } if former.upgrade().is_none_or(|key| key.check().is_err()));
+        (!is_withdrawn).then(|| refusal.clone())
+    }
+
     /// Notes that a request needs the key. This postpones the key's eviction, or has the key fetched if the tenant is
     /// idle. Doesn't wait for the key.
     pub fn want(&self) {
