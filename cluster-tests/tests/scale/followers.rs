@@ -122,11 +122,14 @@ async fn measure_new_member(set: &mut TenantSet, databases: &[String], limits: &
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_with_closed_databases_takes_over_while_the_key_service_is_down() -> Result<()> {
     const TENANTS: usize = 16;
-    let builder = ClusterBuilder::new("closed-followers").settings(|settings| {
-        // With so few keys, a follower keeps the key of a tenant only because that tenant is active.
-        settings.raw("encryption.tenant_keys", 2).text("storage.expiry_interval", "1s");
-    });
+    let builder = ClusterBuilder::new("closed-followers")
+        .settings(|settings| _ = settings.text("storage.expiry_interval", "1s"));
     let mut set = TenantSet::start(builder).await?;
+    // With so few keys, a follower keeps the key of a tenant only because that tenant is active. The limit applies from the restart on: a
+    // tenant that is evicted before its first writes gets a backlog that every later start must apply.
+    for member in set.cluster.members_mut() {
+        member.configure(|settings| _ = settings.raw("encryption.tenant_keys", 2))?;
+    }
     // Only the next leader deletes expired documents.
     set.cluster
         .member_mut(LEADER)
