@@ -47,6 +47,8 @@ pub struct StorageOptions {
     pub max_temporary_bytes: u64,
     /// Threads for flushes and compactions, shared by all instances.
     pub background_threads: usize,
+    /// Whether compactions read their inputs ahead. That takes fewer reads, but keeps a further copy of a large document for each input.
+    pub compactions_read_ahead: bool,
     /// Threads that help long scans, shared by all instances. The default leaves a processor to the scan itself.
     pub scan_helpers: usize,
     /// Whether RocksDB counts its reads and seeks, which slows them.
@@ -75,6 +77,7 @@ impl StorageOptions {
             memory: Budget::unlimited(),
             max_temporary_bytes: 16 << 30,
             background_threads: 2,
+            compactions_read_ahead: true,
             scan_helpers: thread::available_parallelism().map_or(1, NonZero::get) - 1,
             statistics: false,
             thresholds: Thresholds::default(),

@@ -307,6 +307,7 @@ pub(crate) fn storage_options(config: &Config, data_dir: &DataDir) -> StorageOpt
     options.block_cache_bytes = Size(memory.block_cache).as_usize();
     options.own_caches = storage.wipe_memory;
     options.write_buffer_bytes = Size(memory.write_buffers).as_usize();
+    options.compactions_read_ahead = memory.has_room_to_read_ahead();
     options.max_open_databases = memory.open_databases();
     options.max_descriptors = crate::process::database_descriptors(config.listen.max_connections);
     options.reserve_bytes = storage.reserve_bytes(data_dir.disk_bytes());

@@ -20,6 +20,9 @@ const MIN_BUDGET: Size = Size::mib(384);
 const MIN_WRITE_BUFFERS: u64 = 64 << 20;
 const MAX_WRITE_BUFFERS: u64 = 256 << 20;
 
+/// The smallest budget with which compactions read ahead. With the largest documents, their buffers take some tens of MiB more.
+const READ_AHEAD_BUDGET: u64 = 1 << 30;
+
 /// The parts of the budget, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryPlan {
@@ -41,6 +44,11 @@ impl MemoryPlan {
     /// How many databases may be open: they take at most half of the requests' part.
     pub fn open_databases(&self) -> usize {
         Size(self.requests / 2).as_usize() / OPEN_DATABASE_BYTES
+    }
+
+    /// Whether the budget has room for compactions that read their inputs ahead.
+    pub fn has_room_to_read_ahead(&self) -> bool {
+        self.budget >= READ_AHEAD_BUDGET
     }
 }
 

@@ -41,6 +41,7 @@ pub struct Opener {
     own_caches: bool,
     write_buffers: WriteBufferManager,
     background_threads: i32,
+    compactions_read_ahead: bool,
     pub(super) scan_helpers: Arc<ScanHelpers>,
     pub(crate) slowed: SlowedDatabases,
     /// Each instance has a clone.
@@ -87,6 +88,7 @@ impl Opener {
             caches: Caches::new(options.block_cache_bytes),
             own_caches: options.own_caches,
             background_threads: i32::try_from(options.background_threads).unwrap_or(i32::MAX).max(1),
+            compactions_read_ahead: options.compactions_read_ahead,
             scan_helpers: Arc::new(ScanHelpers::new(options.scan_helpers)),
             slowed: SlowedDatabases::default(),
             counter: Arc::default(),
@@ -161,6 +163,9 @@ impl Opener {
         compress(&mut options);
         options.set_arena_block_size(ARENA_BLOCK_BYTES);
         options.set_max_background_jobs(self.background_threads);
+        if !self.compactions_read_ahead {
+            options.set_compaction_readahead_size(0);
+        }
         options.set_stats_dump_period_sec(0);
         options.set_stats_persist_period_sec(0);
         options.set_max_open_files(MAX_OPEN_TABLES);

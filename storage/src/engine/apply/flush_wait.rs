@@ -22,8 +22,8 @@ impl Applier {
         reason = "a poll loop, because RocksDB can only wait for a flush that it starts"
     )]
     pub(crate) fn wait_for_flushes(&self) {
-        // One busy database needs a memtable that fills while another is flushed.
-        let limit = self.databases.options().write_buffer_bytes.saturating_add(2 * DATABASE_MEMTABLE_BYTES);
+        // The smallest write buffers hold one memtable. The next memtable may fill halfway while the first is flushed.
+        let limit = self.databases.options().write_buffer_bytes.saturating_add(DATABASE_MEMTABLE_BYTES / 2);
         let is_overfull = || self.databases.opener().write_buffer_usage() > limit;
         let is_flushing = || {
             self.databases.open_instances().iter().any(|instance| {
