@@ -14,7 +14,11 @@ use super::databases::{DatabaseSlot, Databases};
 use crate::{
     encrypted_fs::{EncryptedFsError, authenticate_table, verify_checksums},
     error::StorageError,
-    instance::{DamageReport, RepairStage, RingKeys, opener::list, tables::check_tables},
+    instance::{
+        DamageReport, RepairStage, RingKeys,
+        opener::list,
+        tables::{check_table_count, check_tables},
+    },
 };
 
 /// The damaged databases of this member.
@@ -101,18 +105,21 @@ impl Repairs {
         self.databases.slots().iter().map(|slot| slot.id()).collect()
     }
 
-    /// The files of a database that [`Self::scrub`] can verify, whether the database is open, idle or locked. An open database is first checked
-    /// for missing tables. With encryption off, only shared backlog files have checksums. Blocks.
+    /// The files of a database that [`Self::scrub`] can verify, whether the database is open, idle or locked. A database that is open or a tenant's is first
+    /// checked for missing tables. With encryption off, only shared backlog files have checksums. Blocks.
     pub fn files_to_scrub(&self, id: DatabaseId) -> Vec<ScrubFile> {
         let Ok(slot) = self.databases.map().get(id) else { return Vec::new() };
         let opener = self.databases.opener();
         let dir = self.databases.dir(id);
         // The slot stays locked during the check, so that a drop or a snapshot can't delete the tables meanwhile.
-        let checked =
-            slot.without_opening(|instance| match instance.filter(|instance| !instance.is_closed()) {
-                Some(instance) => check_tables(opener, instance.db(), instance.db().path()),
-                None => Ok(()),
-            });
+        let counted = slot.note().tables;
+        let checked = slot.without_opening(|instance| match instance {
+            Some(instance) if !instance.is_closed() => {
+                check_tables(opener, instance.db(), instance.db().path())
+            }
+            None if !slot.is_damaged() => check_table_count(&**opener.disk(), &dir, counted),
+            _ => Ok(()),
+        });
         if checked.is_err_and(|error| self.absorbs(&slot, &error))
             || self.databases.check_no_repair_marker(id).is_err_and(|error| slot.absorbs(&error))
         {

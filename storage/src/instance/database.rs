@@ -14,10 +14,11 @@ use std::{
 };
 
 use bson::Document;
+use coffer_disk::Disk;
 use coffer_document::ErrorCode;
 use coffer_document::decode_stored;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord};
+use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord, TableCount};
 use parking_lot::Mutex;
 use prost::Message;
 use rocksdb::{DB, ErrorKind, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
@@ -26,7 +27,7 @@ use super::ScanHelpers;
 use super::{
     APPLY_STALLS, Catalog, Changes, Damage, DamageRecord, DeadKeys, HeldKey, Key, OpenDb, Opener, Pinned,
     RemainsCell, TenantHalf, gaps::Gaps, live::end_manual_compactions, opener::instance_name,
-    record_cache::CachedRecords, tuning, usage::Usage, write_pressure::WritePressure,
+    record_cache::CachedRecords, tables::count_tables, tuning, usage::Usage, write_pressure::WritePressure,
 };
 use crate::Thresholds;
 use crate::{
@@ -42,6 +43,7 @@ pub struct DatabaseInstance {
     id: DatabaseId,
     name: String,
     db: Arc<OpenDb>,
+    disk: Arc<dyn Disk>,
     closed: AtomicBool,
     /// Set if it is a tenant's, unless it was converted and has been locked since.
     tenant_key: TenantHalf,
@@ -99,6 +101,7 @@ impl DatabaseInstance {
             id,
             name: instance_name(dir),
             db,
+            disk: opener.disk().clone(),
             closed: AtomicBool::new(false),
             tenant_key: TenantHalf::default(),
             damage: OnceLock::new(),
@@ -232,6 +235,11 @@ impl DatabaseInstance {
     /// Bytes of its live files.
     pub fn size_on_disk(&self) -> u64 {
         self.db.property_int_value(rocksdb::properties::LIVE_SST_FILES_SIZE).ok().flatten().unwrap_or(0)
+    }
+
+    /// The number of tables of a tenant's database, for its note. `None` for any other database, which a member can always open. Blocks.
+    pub fn table_count(&self) -> Option<TableCount> {
+        self.tenant_key().and_then(|_| count_tables(&*self.disk, self.db()))
     }
 
     /// About how many bytes of existing files RocksDB would rewrite because of one more flushed file.

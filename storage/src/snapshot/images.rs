@@ -21,6 +21,7 @@ use crate::{
     instance::{
         Backlog, BacklogFiles, FixedKey, Image, Remains, RepairStage,
         opener::{create_dirs, list},
+        tables::check_table_count,
     },
     raft_types::LogId,
 };
@@ -195,7 +196,8 @@ pub(super) fn link_files(
     let (note, wal_bytes) = if skips_flush { (noted, u64::MAX) } else { (note_of(&instance)?, 0) };
     let made =
         Checkpoint::new(instance.db()).and_then(|files| files.create_checkpoint_with_log_size(to, wal_bytes));
-    made.map(|()| note).map_err(|error| instance.engine(error))
+    // The image gets a MANIFEST of its own, which the note's count of tables doesn't describe.
+    made.map(|()| CheckpointDatabase { tables: None, ..note }).map_err(|error| instance.engine(error))
 }
 
 impl Draft {
@@ -243,6 +245,7 @@ impl Draft {
         if !self.image.is_damaged {
             databases.check_no_repair_marker(slot.id())?;
             self.image.damage.check()?;
+            check_table_count(&**databases.opener().disk(), &self.image.dir, self.image.note.tables)?;
         }
         if self.backlog.end() <= self.image.note.writes_end {
             self.backlog.clear();

@@ -263,10 +263,11 @@ impl Databases {
         // Failing here would let an unreadable record keep the tenant's key in memory.
         let bare =
             CheckpointDatabase { database_id: slot.id().0, writes_end, ..CheckpointDatabase::default() };
-        slot.set_note(note_of(&instance).unwrap_or(bare));
+        let note = note_of(&instance).unwrap_or(bare);
         // Stop compactions now: as soon as the structure lock is released, the files may be hard-linked into an image
         // (the form in which snapshots and backups carry a tenant's database), and must not change meanwhile.
         instance.end_background_work();
+        slot.set_note(CheckpointDatabase { tables: instance.table_count(), ..note });
         Ok(slot.unload())
     }
 

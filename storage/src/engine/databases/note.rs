@@ -50,6 +50,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
         database_id: instance.id().0,
         writes_end,
         closed_stats,
+        tables: instance.table_count(),
         ..CheckpointDatabase::default()
     })
 }

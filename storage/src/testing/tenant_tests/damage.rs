@@ -105,6 +105,53 @@ fn a_scrub_finds_damage_in_every_kind_of_file_and_a_peer_repairs_it_while_nobody
 }
 
 #[test]
+fn a_missing_table_is_found_without_the_key_before_it_reaches_an_image() {
+    for (finder, restarts) in [("scrub", false), ("image", false), ("scrub", true), ("image", true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (leader, mut follower, owner, database) = pair(dir.path());
+        let expected = hashes(&leader, database);
+        revoke(&follower);
+        if restarts {
+            follower.crash();
+            follower = TestNode::open(dir.path(), 2);
+        }
+        assert!(view(&follower).with_images().is_ok());
+        let table = files(&follower, database, ".sst").remove(0);
+        follower.engine.databases().opener().disk().remove(&table).unwrap();
+        match finder {
+            "scrub" => scrub(&follower),
+            _ => assert!(matches!(view(&follower).with_images(), Err(StorageError::Busy(_)))),
+        }
+        assert_eq!(stages(&follower), [RepairStage::Found], "{finder}, restarts: {restarts}");
+        assert!(receive(&leader, &follower, database).unwrap().install().unwrap());
+        owner.grant(&follower);
+        assert_eq!(hashes(&follower, database), expected);
+    }
+}
+
+#[test]
+fn a_compaction_after_the_last_note_is_no_missing_table() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut leader, _, _, database) = pair(dir.path());
+    write(&mut leader, database, 1);
+    leader.engine.databases().checkpoint().unwrap();
+    let counted = leader.engine.databases().map().get(DatabaseId(database)).unwrap().note().tables.unwrap();
+    leader
+        .engine
+        .databases()
+        .instance(DatabaseId(database))
+        .unwrap()
+        .db()
+        .compact_range(None::<&[u8]>, None::<&[u8]>);
+    leader.crash();
+    let leader = TestNode::open(dir.path(), 1);
+    assert!((files(&leader, database, ".sst").len() as u64) < counted.count);
+    scrub(&leader);
+    assert!(view(&leader).with_images().is_ok());
+    assert_eq!(stages(&leader), []);
+}
+
+#[test]
 fn a_write_that_meets_damage_stops_no_member_and_is_there_after_the_repair() {
     let dir = tempfile::tempdir().unwrap();
     let (mut leader, mut follower, owner, database) = pair(dir.path());
