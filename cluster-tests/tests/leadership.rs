@@ -311,6 +311,11 @@ async fn a_leader_that_is_paused_for_longer_than_its_lease_stays() -> anyhow::Re
         settings.text("raft.election_timeout", "8s");
     });
     let mut cluster = builder.start().await?;
+    // A first leader replaces its streams, and a follower waits only for the lease if the end of a stream is the last that it hears.
+    let documents = cluster.client()?.database("db").collection("c");
+    for _ in 0..200 {
+        documents.insert_one(doc! {}).await?;
+    }
     // The lease lasts 4.6 s at most, and no member stands before 8.3 s.
     ensure!(survives_pause(&mut cluster, Duration::from_secs(5)).await?, "{}", cluster.log_tails());
     cluster.finish()
