@@ -53,7 +53,7 @@ async fn idle(cluster: &Cluster) -> anyhow::Result<u64> {
 /// The same for a backup after the one with the id `known`.
 async fn newer(cluster: &Cluster, known: u64) -> anyhow::Result<u64> {
     let backups = cluster.client()?.backups();
-    // A backup yields to other work, so on a busy machine it copies only about 2 MiB a second.
+    // Backups yield to other work, so a large backup can take over a minute on a busy machine.
     wait_for("a backup, and no job", 3 * SOON, async || {
         let status = backups.show().await.map_err(|error| error.to_string())?;
         let newest = status.newest.as_ref().filter(|backup| backup.id > known && status.job.is_none());
