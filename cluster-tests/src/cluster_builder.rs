@@ -8,6 +8,7 @@ use coffer_testkit::ports::reserve_ports;
 use crate::binaries::Binaries;
 use crate::clocks::Clocks;
 use crate::cluster::Cluster;
+use crate::config_file;
 use crate::dev_kms::DevKms;
 use crate::folder::TestFolder;
 use crate::ground::Ground;
@@ -25,6 +26,7 @@ pub struct ClusterBuilder {
     name: String,
     members: u64,
     encryption: bool,
+    scheduled_work: bool,
     settings: Settings,
     aws: Option<AwsKmsOptions>,
     key_server: Option<KeyServer>,
@@ -43,6 +45,7 @@ impl ClusterBuilder {
             name: name.to_owned(),
             members: 3,
             encryption: true,
+            scheduled_work: false,
             settings: Settings::default(),
             aws: None,
             key_server: None,
@@ -71,6 +74,13 @@ impl ClusterBuilder {
     /// Disables encryption, for comparison.
     pub fn plaintext(mut self) -> Self {
         self.encryption = false;
+        self
+    }
+
+    /// Lets members compare their data, scrub their files and expire documents at the daemon's default intervals. Without this call,
+    /// each kind of work is off unless [`ClusterBuilder::settings`] gives its interval.
+    pub fn scheduled_work(mut self) -> Self {
+        self.scheduled_work = true;
         self
     }
 
@@ -118,11 +128,10 @@ impl ClusterBuilder {
         self
     }
 
-    /// Uses the daemon's defaults for elections, heartbeats and probes of the CMK, instead of the shorter ones for
-    /// tests.
+    /// Uses all of the daemon's default times: for elections, heartbeats, probes of the CMK and scheduled work.
     pub fn default_clocks(mut self) -> Self {
         self.own_clocks = true;
-        self
+        self.scheduled_work()
     }
 
     /// Settings for every member, in addition to the harness's own.
@@ -172,7 +181,12 @@ impl ClusterBuilder {
             lock,
             own_clocks: self.own_clocks,
         };
-        Cluster::new(ground, ports, self.encryption, self.settings)
+        let mut settings = Settings::default();
+        if !self.scheduled_work {
+            config_file::turn_off_scheduled_work(&mut settings);
+        }
+        settings.merge(&self.settings);
+        Cluster::new(ground, ports, self.encryption, settings)
     }
 
     /// Calls [`ClusterBuilder::prepare`], starts every member and waits until all are ready and there is a leader.

@@ -17,6 +17,15 @@ pub(crate) enum KeySource<'a> {
     Aws(&'a AwsKmsService),
 }
 
+/// Turns off the work that members start by the clock: comparisons of members, scrubs, and the expiry of documents.
+pub(crate) fn turn_off_scheduled_work(settings: &mut Settings) {
+    settings
+        .text("storage.compare_interval", "0s")
+        .text("storage.scrub_interval", "0s")
+        // No value turns expiry off, but a leader waits for a whole interval before its first pass.
+        .text("storage.expiry_interval", "24h");
+}
+
 /// The settings of member `id` of the replica set `cluster_id`, whose first members are `first`.
 pub(crate) fn settings(
     cluster_id: &str,

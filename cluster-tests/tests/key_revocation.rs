@@ -143,6 +143,7 @@ async fn every_revocation_in_aws_stops_all_members() -> anyhow::Result<()> {
 async fn a_revocation_stops_members_with_default_options_within_a_minute() -> anyhow::Result<()> {
     let mut rng = seeded();
     let mut cluster = ClusterBuilder::new("key-revocation-default")
+        .scheduled_work()
         .settings(|settings| {
             settings
                 .text("health.interval", "30s")

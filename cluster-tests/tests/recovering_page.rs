@@ -54,7 +54,7 @@ async fn commit(cluster: &Cluster) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_harm() -> anyhow::Result<()> {
     let [show, make_new_set, certify, add] = blocks(PAGE)?;
-    let mut cluster = ClusterBuilder::new("recovering").start_secured().await?;
+    let mut cluster = ClusterBuilder::new("recovering").scheduled_work().start_secured().await?;
     let store = cluster.folder().join("store").display().to_string();
     std::fs::create_dir(&store)?;
     coffer(&cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;

@@ -24,8 +24,12 @@ fn step(number: u32) -> anyhow::Result<&'static str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_restores_a_set_that_used_a_role() -> anyhow::Result<()> {
-    let mut lost =
-        ClusterBuilder::new("restoring-page").members(1).aws(AwsKmsOptions::default()).start().await?;
+    let mut lost = ClusterBuilder::new("restoring-page")
+        .scheduled_work()
+        .members(1)
+        .aws(AwsKmsOptions::default())
+        .start()
+        .await?;
     let owner = lost.aws().owner().clone();
     let emulator = lost.aws().emulator().url();
     owner.create_bucket("backups");

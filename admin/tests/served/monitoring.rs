@@ -13,7 +13,7 @@ const PROJECT: &str = r#"Shop "1" \n"#;
 
 #[tokio::test]
 async fn prometheus_watches_three_members_and_a_disabled_key_fires_its_rule() -> Result<()> {
-    let builder = ClusterBuilder::new("admin-prometheus").settings(|settings| {
+    let builder = ClusterBuilder::new("admin-prometheus").scheduled_work().settings(|settings| {
         settings.text("health.interval", "1s").text("health.confirm", "6s");
     });
     let mut cluster = builder.prepare().await?;

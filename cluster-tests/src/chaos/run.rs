@@ -112,6 +112,7 @@ pub async fn run_with(
 
 async fn start_cluster(options: &RunOptions) -> anyhow::Result<Cluster> {
     let mut builder = ClusterBuilder::new("chaos")
+        .scheduled_work()
         .members(options.members)
         .settings(faults::run_settings)
         .network(options.seed)

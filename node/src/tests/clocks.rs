@@ -8,7 +8,10 @@ use coffer_proto::v1::restore_target::Target;
 use coffer_proto::v1::{RestoreTarget, StartBackupRequest};
 use coffer_replica::set_time::is_trusted;
 
-use super::tenants::{count, eventually, insert, set_rule, ship_log, start_with_backups, until_details};
+use super::tenants::{
+    count, elect_with_backups, eventually, insert, set_rule, set_with_quick_elections, ship_log,
+    start_with_backups, until_details,
+};
 use super::{ReplicaSet, until};
 
 const DAY_MS: i64 = 86_400_000;
@@ -18,7 +21,9 @@ const WAIT_SECONDS: u64 = 7 * 86_400;
 /// A replica set with everything that time destroys: a document with a TTL of 90 days, a tenant whose erasure waits for a week, and two
 /// backups.
 async fn start_with_perishables() -> (ReplicaSet, Client) {
-    let (set, client) = start_with_backups().await;
+    let mut set = set_with_quick_elections();
+    set.enable_expiry();
+    let (set, client) = elect_with_backups(set).await;
     set_rule(&client).await;
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 90 * 86_400 };
     client.database("shop").run_command(&doc! { "createIndexes": "c", "indexes": [index] }).await.unwrap();

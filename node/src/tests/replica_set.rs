@@ -99,6 +99,14 @@ impl ReplicaSet {
         set
     }
 
+    /// One member that deletes expired documents promptly.
+    pub async fn start_with_expiry() -> Self {
+        let mut set = Self::new(limits(), 1 << 30, false);
+        set.enable_expiry();
+        set.elect(1).await;
+        set
+    }
+
     /// `count` members with these limits, whose logs are bounded by `max_log_bytes`.
     pub async fn start_with(count: u64, limits: Limits, max_log_bytes: u64) -> Self {
         let mut set = Self::new(limits, max_log_bytes, false);
@@ -137,7 +145,10 @@ impl ReplicaSet {
             AutoSize::Fixed(Size(config.memory().other_parts + limits.request_memory as u64));
         // No test may depend on the free space of the machine's disk.
         config.storage.reserve = AutoSize::Fixed(Size(0));
-        config.storage.expiry_interval = Span::millis(200);
+        // Scheduled work is off unless a test sets its interval. A leader's first pass of expiry comes only after a whole interval.
+        config.storage.compare_interval = Span::secs(0);
+        config.storage.scrub_interval = Span::secs(0);
+        config.storage.expiry_interval = Span::secs(24 * 3600);
         config.backup.ship_interval = Span::millis(200);
         // These times keep a leader in office on a busy machine.
         config.raft.heartbeat_interval = Span::millis(100);
@@ -158,6 +169,11 @@ impl ReplicaSet {
             pause_points: PausePoints::default(),
             thread_setup: Arc::new(|| {}),
         }
+    }
+
+    /// Makes the members that start from now on look for expired documents five times a second.
+    pub fn enable_expiry(&mut self) {
+        self.config.storage.expiry_interval = Span::millis(200);
     }
 
     /// Makes the members that start from now on require TLS and logins. [`Self::client`] then logs in as `CN=operator`.

@@ -121,7 +121,7 @@ async fn a_unique_index_refuses_duplicates_of_before_and_after() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn documents_expire() {
-    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let set = ReplicaSet::start_with_expiry().await;
     let commands = Commands::of(set.leader().await);
     let hours_ago =
         |hours: i64| DateTime::from_millis(DateTime::now().timestamp_millis() - hours * 3_600_000);

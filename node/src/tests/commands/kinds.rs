@@ -55,7 +55,7 @@ async fn searches_are_explained_and_write_each_match_once_over_many_entries() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_series_is_found_by_a_part_of_its_meta_field_and_expires() {
-    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let set = ReplicaSet::start_with_expiry().await;
     let leader = set.leader().await;
     let time = DateTime::from_millis;
     let commands = Commands::of(leader);

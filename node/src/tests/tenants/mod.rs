@@ -29,7 +29,11 @@ use super::{POLL_INTERVAL, ReplicaSet, TIMEOUT, limits};
 /// A busy machine can cause additional elections with these times. So the tests here call only through the driver, and retry what the driver
 /// doesn't retry.
 pub(super) async fn start_with_backups() -> (ReplicaSet, Client) {
-    let mut set = set_with_quick_elections();
+    elect_with_backups(set_with_quick_elections()).await
+}
+
+/// Starts three members of `set`, with backups in a directory.
+pub(super) async fn elect_with_backups(mut set: ReplicaSet) -> (ReplicaSet, Client) {
     set.elect(3).await;
     operator::set_store(&set, "store").await;
     let client = set.client();
@@ -37,7 +41,7 @@ pub(super) async fn start_with_backups() -> (ReplicaSet, Client) {
 }
 
 /// A replica set without members yet, which will replace a killed leader quickly.
-fn set_with_quick_elections() -> ReplicaSet {
+pub(super) fn set_with_quick_elections() -> ReplicaSet {
     let mut set = ReplicaSet::new(limits(), 1 << 30, false);
     set.config.raft.election_timeout = Span::millis(1200);
     set.config.health.interval = Span::millis(500);

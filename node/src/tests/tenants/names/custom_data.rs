@@ -7,7 +7,6 @@ use bson::{Document, doc};
 use coffer_client::Client;
 use coffer_client::tenants::is_erased;
 use coffer_proto::v1::StartBackupRequest;
-use coffer_replica::Span;
 
 use crate::tests::ReplicaSet;
 use crate::tests::tenants::operator::restore_whole_set;
@@ -41,8 +40,6 @@ async fn an_erasure_destroys_the_custom_data_of_its_users_and_a_restore_has_that
     assert!(!read_backups(&set).await.show("desk of acme").unwrap());
 
     // A restore finds all that the backups have of that moment, in the backup and in the log after it.
-    // `cofferd restore` checks its configuration, and refuses the shorter interval of tests.
-    set.config.storage.expiry_interval = Span::secs(1);
     let client = restore_whole_set(&mut set, "store", before_erasure).await;
     for place in ["saved", "shipped"] {
         let globex = custom_data(&client, &format!("globex-{place}")).await;
