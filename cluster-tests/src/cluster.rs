@@ -42,7 +42,8 @@ pub struct Cluster {
     encryption: bool,
     settings: Settings,
     folder: TestFolder,
-    own_clocks: bool,
+    default_elections: bool,
+    default_probes: bool,
     _lock: Option<MachineLock>,
 }
 
@@ -53,8 +54,19 @@ impl Cluster {
         encryption: bool,
         settings: Settings,
     ) -> anyhow::Result<Self> {
-        let Ground { binaries, chaos, folder, kms, aws, key_server, network, clocks, lock, own_clocks } =
-            ground;
+        let Ground {
+            binaries,
+            chaos,
+            folder,
+            kms,
+            aws,
+            key_server,
+            network,
+            clocks,
+            lock,
+            default_elections,
+            default_probes,
+        } = ground;
         let first: Vec<(u64, String)> =
             (1..).zip(ports.iter().map(|port| format!("127.0.0.1:{port}"))).collect();
         let mut cluster = Self {
@@ -72,7 +84,8 @@ impl Cluster {
             encryption,
             settings,
             folder,
-            own_clocks,
+            default_elections,
+            default_probes,
             _lock: lock,
         };
         for (id, address) in cluster.first.clone() {
@@ -107,8 +120,10 @@ impl Cluster {
                 network.routes(id).iter().map(|(id, address)| format!("{id} = \"{address}\"")).collect();
             settings.raw("cluster.routes", format!("{{ {} }}", routes.join(", ")));
         }
-        if self.own_clocks {
+        if self.default_elections {
             settings.remove_section("raft");
+        }
+        if self.default_probes {
             settings.remove_section("health");
         }
         settings.merge(&self.settings);

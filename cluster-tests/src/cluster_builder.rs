@@ -35,6 +35,7 @@ pub struct ClusterBuilder {
     clocks: bool,
     lock: bool,
     own_clocks: bool,
+    default_probes: bool,
     programs: Option<Binaries>,
 }
 
@@ -55,6 +56,7 @@ impl ClusterBuilder {
             // nextest has its own limits.
             lock: std::env::var_os("NEXTEST").is_none(),
             own_clocks: false,
+            default_probes: false,
             programs: None,
         }
     }
@@ -134,6 +136,19 @@ impl ClusterBuilder {
         self.scheduled_work()
     }
 
+    /// Probes the CMK at the daemon's default times, which are much longer than those for tests.
+    pub fn default_probes(mut self) -> Self {
+        self.default_probes = true;
+        self
+    }
+
+    /// Shortens the election timeout from 5 s to 1.5 s. This is for tests that freeze, cut off, time or often replace a leader, that call
+    /// before a lost leader is replaced, or that check that some load causes no election.
+    pub fn quick_elections(mut self) -> Self {
+        self.settings.text("raft.election_timeout", config_file::QUICK_ELECTION_TIMEOUT);
+        self
+    }
+
     /// Settings for every member, in addition to the harness's own.
     pub fn settings(mut self, change: impl FnOnce(&mut Settings)) -> Self {
         change(&mut self.settings);
@@ -179,7 +194,8 @@ impl ClusterBuilder {
             network,
             clocks,
             lock,
-            own_clocks: self.own_clocks,
+            default_elections: self.own_clocks,
+            default_probes: self.own_clocks || self.default_probes,
         };
         let mut settings = Settings::default();
         if !self.scheduled_work {

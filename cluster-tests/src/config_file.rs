@@ -1,10 +1,17 @@
-//! The configuration of a member under test: the daemon's defaults, with shorter timeouts.
+//! The configuration of a member under test: the daemon's defaults, with times that suit tests.
 
 use std::path::Path;
 
 use crate::dev_kms::DevKms;
 use crate::kms::AwsKmsService;
 use crate::settings::Settings;
+
+/// The election timeout of most tests. A member that other tests starve of processor time for a few seconds causes no election. The first
+/// election, a transfer of leadership and the start of a single member don't wait for this timeout.
+pub(crate) const ELECTION_TIMEOUT: &str = "5s";
+
+/// The election timeout of tests that are about elections. It is fifteen heartbeats, since other members use the machine too.
+pub(crate) const QUICK_ELECTION_TIMEOUT: &str = "1500ms";
 
 /// Who holds the CMK.
 #[derive(Clone, Copy, Debug)]
@@ -44,9 +51,8 @@ pub(crate) fn settings(
         .raw("cluster.members", format!("[{}]", members.join(", ")))
         .text("listen.address", address)
         .text("storage.data_dir", &data_dir.display().to_string())
-        // Fifteen heartbeats, since other members use the machine too.
         .text("raft.heartbeat_interval", "100ms")
-        .text("raft.election_timeout", "1500ms")
+        .text("raft.election_timeout", ELECTION_TIMEOUT)
         .text("log.format", "json")
         .text("log.level", "info");
     match kms {

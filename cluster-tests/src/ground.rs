@@ -22,6 +22,8 @@ pub(crate) struct Ground {
     pub(crate) clocks: Option<Clocks>,
     /// `None` if the caller holds it.
     pub(crate) lock: Option<MachineLock>,
-    /// Whether members use the daemon's own timeouts.
-    pub(crate) own_clocks: bool,
+    /// Whether members use the daemon's default times for heartbeats and elections.
+    pub(crate) default_elections: bool,
+    /// Whether members probe the CMK at the daemon's default times.
+    pub(crate) default_probes: bool,
 }

@@ -39,7 +39,7 @@ fn logged(cluster: &Cluster, directory: &str) -> anyhow::Result<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stock_clients_log_in_with_passwords_and_certificates() -> anyhow::Result<()> {
-    let cluster = ClusterBuilder::new("logins").default_clocks().start_secured().await?;
+    let cluster = ClusterBuilder::new("logins").default_probes().start_secured().await?;
     cluster.certs(&["create-client", "app"]).await?;
     create_user(&cluster, "ada", "readWrite@shop").await?;
     create_user(&cluster, "CN=app", "readWrite@shop").await?;
@@ -65,7 +65,7 @@ async fn stock_clients_log_in_with_passwords_and_certificates() -> anyhow::Resul
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_organization_owner_becomes_project_owner_first_and_that_is_seen() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("owners").default_clocks().start_secured().await?;
+    let mut cluster = ClusterBuilder::new("owners").default_probes().start_secured().await?;
     let rotate = ["keys", "rotate-master", "--wait"];
     let refused = cluster.coffer(&rotate).await?;
     ensure!(refused.status != 0 && refused.stderr.contains("projectOwner"), "{refused:?}");
@@ -82,7 +82,7 @@ async fn an_organization_owner_becomes_project_owner_first_and_that_is_seen() ->
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_survive_a_crash_and_are_audited_without_their_secrets() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("users").default_clocks().start_secured().await?;
+    let mut cluster = ClusterBuilder::new("users").default_probes().start_secured().await?;
     create_user(&cluster, "ada", "readWrite@payroll_of_2026").await?;
     cluster.kill_all()?;
     cluster.start_all()?;

@@ -18,7 +18,7 @@ async fn until_alert(cluster: &Cluster, kind: &str, is_open: bool) -> anyhow::Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_fails_while_only_the_former_leader_is_left() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("lone-leader").start().await?;
+    let mut cluster = ClusterBuilder::new("lone-leader").quick_elections().start().await?;
     let leader = cluster.leader().await?;
     cluster.coffer(&["status"]).await?.succeeded()?;
     for id in cluster.ids().into_iter().filter(|id| *id != leader) {

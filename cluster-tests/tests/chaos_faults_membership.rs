@@ -110,7 +110,8 @@ async fn leaders_and_members_change_and_nothing_is_lost() -> anyhow::Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_majority_that_starts_without_a_member_commits_transactions() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut field = ClusterUnderTest::new(ClusterBuilder::new("chaos-faults-absent").start().await?);
+    let mut field =
+        ClusterUnderTest::new(ClusterBuilder::new("chaos-faults-absent").quick_elections().start().await?);
     // A replica set has its version in the log before its first write.
     field.cluster.client()?.database("first").collection("rows").insert_one(bson::doc! {}).await?;
     for (mut fault, members) in [(StartWithout::follower(), 3), (StartWithout::learner(), 4)] {

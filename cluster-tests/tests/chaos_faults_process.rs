@@ -29,7 +29,12 @@ struct Field {
 impl Field {
     async fn new(members: u64) -> anyhow::Result<Self> {
         let rng = seeded();
-        let builder = ClusterBuilder::new("chaos-faults").members(members).network(7).chaos_build().clocks();
+        let builder = ClusterBuilder::new("chaos-faults")
+            .quick_elections()
+            .members(members)
+            .network(7)
+            .chaos_build()
+            .clocks();
         Ok(Self { field: ClusterUnderTest::new(builder.start().await?), rng, written: 0 })
     }
 

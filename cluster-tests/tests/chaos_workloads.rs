@@ -332,7 +332,7 @@ async fn both_claims_commit_under_snapshot_isolation() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_leaders_break_no_invariant() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("chaos-lost-leaders").start().await?;
+    let mut cluster = ClusterBuilder::new("chaos-lost-leaders").quick_elections().start().await?;
     // Shorter than an election, so that calls end without an answer.
     let deadline = Duration::from_millis(600);
     let running = start_all(&cluster, &mut rng, deadline, Duration::from_millis(100)).await?;

@@ -45,7 +45,7 @@ const STORAGE_FAILED: i32 = 74;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_set_outlives_the_disk_of_any_one_member() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("disk-faults").chaos_build().start().await?;
+    let mut cluster = ClusterBuilder::new("disk-faults").quick_elections().chaos_build().start().await?;
     let client = cluster.client()?;
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);
@@ -94,7 +94,7 @@ async fn a_replica_set_outlives_the_disk_of_any_one_member() -> anyhow::Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_finds_no_room_stops_and_starts_when_there_is() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("disk-full-idle").chaos_build().start().await?;
+    let mut cluster = ClusterBuilder::new("disk-full-idle").quick_elections().chaos_build().start().await?;
     let client = cluster.client()?;
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);
@@ -135,7 +135,7 @@ async fn a_member_that_finds_no_room_stops_and_starts_when_there_is() -> anyhow:
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_acknowledged_write_is_lost_by_power_losses() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let cluster = ClusterBuilder::new("power-loss").chaos_build().start().await?;
+    let cluster = ClusterBuilder::new("power-loss").quick_elections().chaos_build().start().await?;
     let client = cluster.client()?;
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);

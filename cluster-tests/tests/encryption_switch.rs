@@ -64,6 +64,7 @@ fn processes(cluster: &mut Cluster) -> anyhow::Result<Vec<u32>> {
 async fn encryption_goes_off_and_on_under_a_load_and_nothing_is_lost() -> anyhow::Result<()> {
     let mut rng = seeded();
     let mut cluster = ClusterBuilder::new("encryption-switch")
+        .quick_elections()
         .settings(|settings| {
             settings.raw("encryption.allow_off", true);
         })
@@ -147,6 +148,7 @@ async fn encryption_stays_on_where_a_configuration_wants_it() -> anyhow::Result<
 async fn a_key_is_watched_however_long_sealing_takes() -> anyhow::Result<()> {
     let mut rng = seeded();
     let mut cluster = ClusterBuilder::new("encryption-watched")
+        .quick_elections()
         .settings(|settings| {
             // The first probe is due before the data is encrypted.
             settings.raw("encryption.allow_off", true).text("health.interval", "100ms");

@@ -37,7 +37,7 @@ async fn small_requests(address: &str, slowest: &mut Duration) -> anyhow::Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heavy_requests_stay_within_the_budget_and_cause_no_election() -> anyhow::Result<()> {
-    let builder = ClusterBuilder::new("heavy-clients").settings(|settings| {
+    let builder = ClusterBuilder::new("heavy-clients").quick_elections().settings(|settings| {
         settings.text("limits.memory", "1GiB");
     });
     let mut field = ClusterUnderTest::new(builder.start().await?);

@@ -22,7 +22,7 @@ fn region(name: &str) -> Region {
 
 /// Two Regions; `confirm` leaves time between two denials.
 fn builder(name: &str, confirm: &str) -> ClusterBuilder {
-    ClusterBuilder::new(name).settings(|settings| {
+    ClusterBuilder::new(name).quick_elections().settings(|settings| {
         settings
             .raw("encryption.regions", format!("[\"{HOME_REGION}\", \"{OTHER_REGION}\"]"))
             .text("health.interval", "1s")

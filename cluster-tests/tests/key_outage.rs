@@ -148,6 +148,7 @@ async fn all_sealed(cluster: &Cluster) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealed_members_serve_when_a_region_answers_or_is_named() -> anyhow::Result<()> {
     let mut cluster = ClusterBuilder::new("key-outage-sealed")
+        .quick_elections()
         .settings(|settings| {
             settings
                 .raw("encryption.regions", format!("[\"{HOME_REGION}\", \"{OTHER_REGION}\"]"))

@@ -103,6 +103,7 @@ async fn dark(cluster: &Cluster) -> anyhow::Result<()> {
 async fn every_revocation_in_aws_stops_all_members() -> anyhow::Result<()> {
     let mut rng = seeded();
     let mut cluster = ClusterBuilder::new("key-revocation")
+        .quick_elections()
         .aws(AwsKmsOptions::default())
         .settings(|settings| {
             settings.text("health.interval", "1s").text("health.confirm", "2s");

@@ -162,7 +162,7 @@ async fn rotate(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_key_is_replaced_under_a_load_and_a_kill() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("key-rotation").start().await?;
+    let mut cluster = ClusterBuilder::new("key-rotation").quick_elections().start().await?;
     let client = cluster.client()?;
     let options = LoadOptions { writers: 4, ..LoadOptions::default() };
     let scope = Scope::Collection(&options.database, "watched");

@@ -27,7 +27,7 @@ const SOON: Duration = Duration::from_secs(30);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_acknowledged_write_is_lost_by_kills() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("kill").start().await?;
+    let mut cluster = ClusterBuilder::new("kill").quick_elections().start().await?;
     let client = cluster.client()?;
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);

@@ -165,7 +165,7 @@ async fn a_stopped_leader_hands_over_and_no_call_fails() -> anyhow::Result<()> {
 /// There is no member to transfer to.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_stop_together_end_soon_and_write_soon_again() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("stop-together").start().await?;
+    let mut cluster = ClusterBuilder::new("stop-together").quick_elections().start().await?;
     let collection = cluster.client()?.database("db").collection("c");
     for round in 0..2 {
         collection.insert_one(doc! { "_id": 2 * round }).await?;
@@ -188,7 +188,7 @@ async fn members_that_stop_together_end_soon_and_write_soon_again() -> anyhow::R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frozen_leader_answers_no_stale_read() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("frozen-leader").start().await?;
+    let mut cluster = ClusterBuilder::new("frozen-leader").quick_elections().start().await?;
     let client = cluster.client()?;
     let collection = client.database("db").collection("c");
     collection.insert_one(doc! { "_id": 1 }).await?;
@@ -322,8 +322,12 @@ async fn a_leader_that_is_paused_for_longer_than_its_lease_stays() -> anyhow::Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_reaches_only_a_minority_lets_that_minority_vote() -> anyhow::Result<()> {
-    let builder =
-        ClusterBuilder::new("partial-partition").members(4).network(1).chaos_build().settings(|settings| {
+    let builder = ClusterBuilder::new("partial-partition")
+        .quick_elections()
+        .members(4)
+        .network(1)
+        .chaos_build()
+        .settings(|settings| {
             settings.text("stop.close_timeout", "5m");
         });
     let mut cluster = builder.start().await?;

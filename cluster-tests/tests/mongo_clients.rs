@@ -8,13 +8,7 @@ use coffer_cluster_tests::{ClusterBuilder, invariants};
 const SOON: Duration = Duration::from_secs(60);
 
 async fn passes(program: Program) -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("mongo-client")
-        .settings(|settings| {
-            // Drivers don't retry every command, so a busy machine must not cause an election.
-            settings.text("raft.election_timeout", "5s");
-        })
-        .start()
-        .await?;
+    let mut cluster = ClusterBuilder::new("mongo-client").start().await?;
     StockClient::start(program, &cluster)?.succeeded().await?;
     invariants::identical_members(&mut cluster, SOON).await?;
     cluster.finish()

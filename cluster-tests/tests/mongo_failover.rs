@@ -49,7 +49,7 @@ async fn change_leader(cluster: &mut Cluster, change: Change) -> anyhow::Result<
 
 /// Repeats `cycle`. The programs fail on any error, and on lost or doubled writes.
 async fn unnoticed(cycle: &[Change], programs: &[Program]) -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("mongo-failover").start().await?;
+    let mut cluster = ClusterBuilder::new("mongo-failover").quick_elections().start().await?;
     let mut clients = programs
         .iter()
         .map(|&program| StockClient::start(program, &cluster))

@@ -22,7 +22,7 @@ const CLEAR_ANSWERS: [i32; 6] = [0, 2, 50, 146, 462, 51002];
 type Connection = MongoConnection<Box<dyn Stream>>;
 
 async fn replica_set(name: &str, members: u64, transactions: u32) -> anyhow::Result<(Cluster, u64)> {
-    let builder = ClusterBuilder::new(name).members(members).settings(|settings| {
+    let builder = ClusterBuilder::new(name).quick_elections().members(members).settings(|settings| {
         settings.text("limits.memory", "1GiB").raw("limits.max_open_transactions", transactions.to_string());
     });
     let mut cluster = builder.start_secured().await?;

@@ -17,7 +17,8 @@ async fn run(cluster: &Cluster, commands: &str, values: Vec<(&str, String)>) -> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_procedure_works_as_written() -> anyhow::Result<()> {
     let [look, explain, replace, make_room, confirm_time, set_address, transfer] = blocks(PAGE)?;
-    let mut cluster = ClusterBuilder::new("on-call").scheduled_work().start_secured().await?;
+    let mut cluster =
+        ClusterBuilder::new("on-call").quick_elections().scheduled_work().start_secured().await?;
     for namespace in ["shop.orders", "scratch.rows"] {
         cluster.coffer(&["insert", namespace, "{}"]).await?.succeeded()?;
     }

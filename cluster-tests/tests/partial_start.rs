@@ -12,7 +12,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_of_three_members_serve_and_one_does_not() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("partial-start").start().await?;
+    let mut cluster = ClusterBuilder::new("partial-start").quick_elections().start().await?;
     let client = cluster.client()?;
     let collection = client.database("db").collection("c");
     for n in 0..20 {

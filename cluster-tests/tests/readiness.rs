@@ -42,7 +42,7 @@ async fn expect(address: SocketAddr, path: &str, status: u16, text: &str) -> any
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_voters_of_a_working_majority_are_ready() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("readiness").plaintext().prepare().await?;
+    let mut cluster = ClusterBuilder::new("readiness").quick_elections().plaintext().prepare().await?;
     let mut ports: BTreeMap<_, _> =
         cluster.members_mut().iter_mut().map(with_probes).collect::<Result<_, _>>()?;
     cluster.start_all()?;

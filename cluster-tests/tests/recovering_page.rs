@@ -54,7 +54,8 @@ async fn commit(cluster: &Cluster) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_harm() -> anyhow::Result<()> {
     let [show, make_new_set, certify, add] = blocks(PAGE)?;
-    let mut cluster = ClusterBuilder::new("recovering").scheduled_work().start_secured().await?;
+    let mut cluster =
+        ClusterBuilder::new("recovering").quick_elections().scheduled_work().start_secured().await?;
     let store = cluster.folder().join("store").display().to_string();
     std::fs::create_dir(&store)?;
     coffer(&cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
@@ -144,7 +145,7 @@ async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_har
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_recovery_leaves_out_the_backups_that_the_first_has_left_behind() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("recovering-twice").start().await?;
+    let mut cluster = ClusterBuilder::new("recovering-twice").quick_elections().start().await?;
     let store = cluster.folder().join("store").display().to_string();
     std::fs::create_dir(&store)?;
     coffer(&cluster, &["backup", "set", "--to", &store]).await?;

@@ -62,7 +62,7 @@ async fn a_disabled_cmk_stops_all_members_and_an_enabled_one_brings_them_back() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outage_of_kms_stops_nobody_and_seals_who_starts() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("outage").start().await?;
+    let mut cluster = ClusterBuilder::new("outage").quick_elections().start().await?;
     let client = cluster.client()?;
     let collection = client.database("db").collection("c");
     collection.insert_one(doc! { "_id": 1 }).await?;

@@ -29,7 +29,7 @@ async fn reign(cluster: &mut Cluster) -> anyhow::Result<(u64, u64)> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_with_slow_disks_depose_nobody_and_fail_no_write() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("slow-followers").chaos_build().start().await?;
+    let mut cluster = ClusterBuilder::new("slow-followers").quick_elections().chaos_build().start().await?;
     let client = cluster.client_with(ClientOptions { deadline: DEADLINE, ..ClientOptions::default() })?;
     let options = LoadOptions { longest_write: DEADLINE + Duration::from_secs(1), ..LoadOptions::default() };
     let load = Load::start(&client, &options, &mut rng);

@@ -82,7 +82,7 @@ async fn a_busy_replica_set_is_secured_and_opened_again_without_a_failed_call() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_are_watched_replaced_and_revoked_without_a_restart() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("certificates").default_clocks().start_secured().await?;
+    let mut cluster = ClusterBuilder::new("certificates").default_probes().start_secured().await?;
     for id in cluster.ids() {
         cluster.certs(&["renew", &cluster.pem(&format!("member-{id}")), "--days", "1"]).await?;
     }
@@ -120,7 +120,7 @@ async fn certificates_are_watched_replaced_and_revoked_without_a_restart() -> an
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_of_a_secured_replica_set_is_replaced() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("tls-members").default_clocks().start_secured().await?;
+    let mut cluster = ClusterBuilder::new("tls-members").default_probes().start_secured().await?;
     let old = cluster.leader().await? % 3 + 1;
     cluster.join(4).await?;
     cluster.client()?.admin().remove_member(old).await?;

@@ -23,7 +23,7 @@ const ROLLED_BACK: i32 = 78;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_members_keystore_or_directory_is_refused() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("foreign-directory").start().await?;
+    let mut cluster = ClusterBuilder::new("foreign-directory").quick_elections().start().await?;
     let options = LoadOptions::default();
     let load = Load::start(&cluster.client()?, &options, &mut rng);
     load.progress(200, SOON).await?;
@@ -57,7 +57,7 @@ async fn another_members_keystore_or_directory_is_refused() -> anyhow::Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_older_copy_of_its_own_directory_is_refused() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("older-copy").start().await?;
+    let mut cluster = ClusterBuilder::new("older-copy").quick_elections().start().await?;
     let options = LoadOptions::default();
     let load = Load::start(&cluster.client()?, &options, &mut rng);
     load.progress(100, SOON).await?;
@@ -99,7 +99,7 @@ fn newest_wal(cluster: &Cluster, id: u64) -> anyhow::Result<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_cut_at_a_frame_is_caught_by_the_peers() -> anyhow::Result<()> {
     let mut rng = seeded();
-    let mut cluster = ClusterBuilder::new("cut-log").start().await?;
+    let mut cluster = ClusterBuilder::new("cut-log").quick_elections().start().await?;
     let client = cluster.client()?;
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);

@@ -17,7 +17,8 @@ async fn browse(admin: &Admin, cluster: &Cluster, part: &str, key: &str) -> Resu
 
 #[tokio::test]
 async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_outage() -> Result<()> {
-    let mut cluster = without_key(ClusterBuilder::new("admin-browser")).start_secured().await?;
+    let mut cluster =
+        without_key(ClusterBuilder::new("admin-browser").quick_elections()).start_secured().await?;
     let mail = Receiver::smtp().await?;
     let mut admin =
         Admin::start_with(&cluster, |config| config.replace("\"2s\"", "\"5s\"") + &mail.as_smtp()).await?;

@@ -67,7 +67,7 @@ async fn wait_at_home_in(cluster: &Cluster, region: &str) -> Result<()> {
 
 #[tokio::test]
 async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_denial() -> Result<()> {
-    let mut cluster = at_home(ClusterBuilder::new("admin-outage")).start_secured().await?;
+    let mut cluster = at_home(ClusterBuilder::new("admin-outage").quick_elections()).start_secured().await?;
     let mut admin = Admin::start(&cluster).await?;
     let project = adopted(&admin, &cluster).await?;
     let cmk = cluster.aws().cmk().to_string();

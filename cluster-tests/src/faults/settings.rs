@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::config_file::QUICK_ELECTION_TIMEOUT;
 use crate::dev_kms::{HOME_REGION, OTHER_REGION};
 use crate::invariants::RevocationTimes;
 use crate::settings::Settings;
@@ -22,6 +23,8 @@ pub fn run_settings(settings: &mut Settings) {
         .text("health.failback_after", "1s")
         .text("health.interval", &millis(REVOCATION_TIMES.interval))
         .text("health.confirm", &millis(REVOCATION_TIMES.confirm))
+        // Pauses and outages are meant to be shorter or longer than this timeout.
+        .text("raft.election_timeout", QUICK_ELECTION_TIMEOUT)
         // Expiry must run several times while a clock is wrong.
         .text("storage.expiry_interval", "1s")
         // Only the scrub finds a flipped bit in data that nobody reads.

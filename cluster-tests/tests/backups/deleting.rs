@@ -57,7 +57,7 @@ async fn the_other_backups_of_a_chain_outlive_a_deletion() -> anyhow::Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plain_backups_raise_an_alert_until_the_next_leader_has_deleted_them() -> anyhow::Result<()> {
-    let plain = builder("backup-plain").settings(|settings| {
+    let plain = builder("backup-plain").quick_elections().settings(|settings| {
         settings.raw("encryption.allow_off", true).raw("encryption.enabled", false);
     });
     let mut cluster = plain.start().await?;

@@ -34,7 +34,9 @@ async fn random_moments_are_restored_exactly_while_leaders_workers_and_the_store
 {
     let mut rng = seeds::seeded();
     // So that a backup lasts long enough to be interrupted.
-    let slow = builder("backup-moments").settings(|settings| _ = settings.text("backup.bandwidth", "1MiB"));
+    let slow = builder("backup-moments")
+        .quick_elections()
+        .settings(|settings| _ = settings.text("backup.bandwidth", "1MiB"));
     let mut cluster = slow.start().await?;
     let client = cluster.client()?;
     bulk(&client.database("load").collection("bulk"), 0, 20, 100_000, &mut rng).await?;

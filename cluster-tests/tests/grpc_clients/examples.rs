@@ -29,7 +29,8 @@ fn log_in(program: Program, cluster: &Cluster, target: &str) -> anyhow::Result<S
 }
 
 async fn start_secured() -> anyhow::Result<Cluster> {
-    let mut cluster = ClusterBuilder::new("grpc-examples").default_clocks().prepare_secured().await?;
+    let mut cluster =
+        ClusterBuilder::new("grpc-examples").quick_elections().default_probes().prepare_secured().await?;
     for id in cluster.ids() {
         fs::remove_file(cluster.pem(&format!("member-{id}")))?;
         cluster.certs(&["create-member", &id.to_string(), "127.0.0.1", TLS_NAME]).await?;

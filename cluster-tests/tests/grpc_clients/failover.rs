@@ -62,7 +62,7 @@ fn start_writers(cluster: &Cluster, target: &str) -> anyhow::Result<Vec<StockCli
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_behind_a_load_balancer_see_no_error_when_members_fail() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("grpc-balancer").network(0).prepare().await?;
+    let mut cluster = ClusterBuilder::new("grpc-balancer").quick_elections().network(0).prepare().await?;
     let balancer = HaProxy::start_with_members(&mut cluster).await?;
     let mut writers = start_writers(&cluster, &balancer.address.to_string())?;
     progress(&mut writers).await?;
@@ -92,7 +92,7 @@ async fn programs_behind_a_load_balancer_see_no_error_when_members_fail() -> any
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_with_round_robin_see_no_error_when_leaders_end() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("grpc-round-robin").start().await?;
+    let mut cluster = ClusterBuilder::new("grpc-round-robin").quick_elections().start().await?;
     let mut writers = start_writers(&cluster, &all_members(&cluster))?;
     progress(&mut writers).await?;
 

@@ -41,7 +41,7 @@ struct Life {
 
 impl Life {
     async fn begin(service: Option<&str>) -> anyhow::Result<Self> {
-        let builder = ClusterBuilder::new("conformance");
+        let builder = ClusterBuilder::new("conformance").quick_elections();
         let builder = match service {
             None => builder
                 .aws(AwsKmsOptions { regions: vec!["eu-central-1".to_owned()], ..AwsKmsOptions::default() }),

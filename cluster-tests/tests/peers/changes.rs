@@ -13,7 +13,8 @@ use super::{SOON, keys_required, nothing_failed, restart, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_without_kms_follows_restarted_peers_and_a_new_leader() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("peers-outage").default_clocks().prepare_secured().await?;
+    let mut cluster =
+        ClusterBuilder::new("peers-outage").quick_elections().default_probes().prepare_secured().await?;
     let kms = own_kms(&mut cluster)?;
     cluster.start_secured().await?;
     keys_required(&cluster).await?;
@@ -61,8 +62,9 @@ async fn a_new_member_that_cannot_use_the_customer_key_is_refused() -> anyhow::R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_replaced_and_encryption_is_switched_without_a_failed_call() -> anyhow::Result<()> {
-    let builder =
-        ClusterBuilder::new("peers-keys").settings(|settings| _ = settings.raw("encryption.allow_off", true));
+    let builder = ClusterBuilder::new("peers-keys")
+        .quick_elections()
+        .settings(|settings| _ = settings.raw("encryption.allow_off", true));
     let mut cluster = builder.start_secured().await?;
     run(&cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
     keys_required(&cluster).await?;

@@ -25,7 +25,7 @@ const WITHOUT_DATA: [&str; 5] =
 const STOLEN: u64 = 3;
 
 async fn start(name: &str) -> anyhow::Result<(Cluster, String)> {
-    let mut cluster = ClusterBuilder::new(name).default_clocks().prepare_secured().await?;
+    let mut cluster = ClusterBuilder::new(name).quick_elections().default_probes().prepare_secured().await?;
     for id in cluster.ids() {
         std::fs::remove_file(cluster.pem(&format!("member-{id}")))?;
         cluster.certs(&["create-member", &id.to_string(), "127.0.0.1", PEER_NAME]).await?;

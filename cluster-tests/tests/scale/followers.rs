@@ -123,6 +123,7 @@ async fn measure_new_member(set: &mut TenantSet, databases: &[String], limits: &
 async fn a_follower_with_closed_databases_takes_over_while_the_key_service_is_down() -> Result<()> {
     const TENANTS: usize = 16;
     let builder = ClusterBuilder::new("closed-followers")
+        .quick_elections()
         .settings(|settings| _ = settings.text("storage.expiry_interval", "1s"));
     let mut set = TenantSet::start(builder).await?;
     // With so few keys, a follower keeps the key of a tenant only because that tenant is active. The limit applies from the restart on: a

@@ -138,7 +138,7 @@ async fn a_copy_that_takes_minutes_is_sent_once() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_misses_a_drop_and_a_change_of_leader_needs_no_copy() -> anyhow::Result<()> {
-    let mut cluster = ClusterBuilder::new("missed-drop").start().await?;
+    let mut cluster = ClusterBuilder::new("missed-drop").quick_elections().start().await?;
     let client = cluster.client()?;
     client.database("passing").collection("c").insert_one(doc! {}).await?;
     cluster.wait_converged(SOON).await?;

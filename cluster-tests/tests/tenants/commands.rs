@@ -15,7 +15,7 @@ use super::{REGION, REVOKED, SOON, UNAVAILABLE, all_are, builder, count, create,
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outage_locks_nothing_and_a_restart_in_it_only_that_tenant() -> anyhow::Result<()> {
-    let mut cluster = builder("tenant-outage").start().await?;
+    let mut cluster = builder("tenant-outage").quick_elections().start().await?;
     create(&cluster, "acme").await?;
     let client = cluster.client()?;
     let region = Region::parse(REGION)?;

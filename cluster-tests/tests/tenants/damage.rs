@@ -58,8 +58,9 @@ async fn a_leader_repairs_its_copy_before_it_sends_it_to_new_members() -> anyhow
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_scrub_repairs_an_open_an_idle_and_a_locked_tenant_on_one_member_after_the_other()
 -> anyhow::Result<()> {
-    let builder =
-        scrubbing("tenant-scrub").settings(|settings| _ = settings.raw("encryption.tenant_keys", 1));
+    let builder = scrubbing("tenant-scrub")
+        .quick_elections()
+        .settings(|settings| _ = settings.raw("encryption.tenant_keys", 1));
     let mut cluster = builder.start().await?;
     let key = create(&cluster, "acme").await?;
     run(

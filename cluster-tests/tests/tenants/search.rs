@@ -218,7 +218,7 @@ async fn kill_leaders_beside_writes(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn searches_equal_those_of_a_fresh_index_after_writes_and_kills_of_the_leader() -> anyhow::Result<()> {
     let random = &mut seeded();
-    let mut cluster = builder("search-kills").start().await?;
+    let mut cluster = builder("search-kills").quick_elections().start().await?;
     create(&cluster, "acme").await?;
     insert(&cluster, DATABASE, (0..3000).map(|id| random_document(random, id)).collect()).await?;
     let database = cluster.client()?.database(DATABASE);
@@ -259,7 +259,7 @@ async fn partitions_stay_whole_through_writes_and_kills_of_the_leader() -> anyho
     // An index gets partitions from 32,768 documents on.
     const DOCUMENTS: i32 = 44_000;
     let random = &mut seeded();
-    let mut cluster = builder("search-partitions").start().await?;
+    let mut cluster = builder("search-partitions").quick_elections().start().await?;
     create(&cluster, "acme").await?;
     let database = cluster.client()?.database(DATABASE);
     database.run_command(&doc! { "create": "c" }).await?;
@@ -393,7 +393,7 @@ async fn index_hashes_within_the_budget(documents: i32) -> anyhow::Result<()> {
     const BUDGET_MIB: u64 = 512;
     const LONG: Duration = Duration::from_mins(20);
     let random = &mut seeded();
-    let builder = builder("search-memory").default_clocks();
+    let builder = builder("search-memory").default_probes();
     let mut cluster = builder
         .settings(|settings| _ = settings.text("limits.memory", &format!("{BUDGET_MIB}MiB")))
         .start()

@@ -30,7 +30,7 @@ impl Scene {
     /// with one document.
     async fn start(tenants: usize, interval: Duration) -> anyhow::Result<Self> {
         let aws = AwsMock::start().await?;
-        let builder = builder("tenant-shared-probes").default_clocks().settings(|settings| {
+        let builder = builder("tenant-shared-probes").default_probes().settings(|settings| {
             aws.configure(settings, &AwsMock::key(tenants));
             settings
                 .raw("encryption.tenant_keys", 10_000)

@@ -8,7 +8,7 @@ use coffer_proto::v1::SetMemberAddressesRequest;
 use coffer_replica::Concern;
 
 use super::tenants::{count, eventually, insert};
-use super::{ReplicaSet, until};
+use super::{ReplicaSet, limits, until};
 
 /// Has the leader store the address of one member.
 async fn set_address(set: &ReplicaSet, id: u64, address: &str) -> Result<(), tonic::Status> {
@@ -47,7 +47,7 @@ async fn one_member_moves_while_the_others_serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_move_at_once() {
-    let mut set = ReplicaSet::start().await;
+    let mut set = ReplicaSet::start_with_quick_elections(limits()).await;
     insert(&set.client(), "shop", vec![doc! {}]).await;
     for id in 1..=3 {
         set.kill(id);
@@ -79,7 +79,7 @@ async fn all_members_move_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_was_down_during_a_move_finds_its_peers_at_their_configured_addresses() {
-    let mut set = ReplicaSet::start().await;
+    let mut set = ReplicaSet::start_with_quick_elections(limits()).await;
     insert(&set.client(), "shop", vec![doc! {}]).await;
     set.applied_everywhere(set.leader().await.last_index()).await;
     let old_members = set.config.cluster.members.clone();

@@ -18,6 +18,7 @@ const DOCUMENTS: i32 = 200;
 /// `members` members that have the databases `shop` and `other` in table files. Returns the id of `shop` too.
 async fn start_with_tables(members: u64, scrub_interval: Span) -> (ReplicaSet, DatabaseId) {
     let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    set.use_quick_elections();
     set.config.storage.scrub_interval = scrub_interval;
     set.elect(members).await;
     let client = set.client();

@@ -32,7 +32,11 @@ use super::{
 
 /// Three members, which all know that the leader takes forwarded calls.
 async fn start(limits: Limits) -> ReplicaSet {
-    let set = ReplicaSet::start_with(3, limits, 1 << 30).await;
+    settled(ReplicaSet::start_with(3, limits, 1 << 30).await).await
+}
+
+/// Returns `set` when all members have applied the leader's log.
+async fn settled(set: ReplicaSet) -> ReplicaSet {
     set.applied_everywhere(set.leader().await.last_index()).await;
     set
 }
@@ -192,7 +196,7 @@ async fn a_driver_that_names_its_replica_set_is_sent_to_the_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_waits_for_the_next_leader_and_a_stream_ends_with_its_leader() {
-    let set = start(limits()).await;
+    let set = settled(ReplicaSet::start_with_quick_elections(limits()).await).await;
     let leader = set.leader().await;
     let [first, second] = followers(&set).await;
     let request = WatchRequest { database: "shop".to_owned(), ..WatchRequest::default() };
@@ -225,7 +229,7 @@ async fn a_call_waits_for_the_next_leader_and_a_stream_ends_with_its_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_leader_a_call_is_refused_within_its_deadline() {
-    let set = start(limits()).await;
+    let set = settled(ReplicaSet::start_with_quick_elections(limits()).await).await;
     let leader = set.leader().await;
     let [follower, other] = followers(&set).await;
     other.kill();

@@ -98,7 +98,7 @@ async fn leadership_goes_to_the_member_that_is_named() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_majority_confirms_nothing() {
     let limits = Limits { default_deadline: Duration::from_secs(4), ..limits() };
-    let set = ReplicaSet::start_with(3, limits, 1 << 30).await;
+    let set = ReplicaSet::start_with_quick_elections(limits).await;
     let leader = set.leader().await;
     let mut documents = leader.documents();
     documents.insert(insert("rows", [doc! { "_id": 1 }])).await.unwrap();

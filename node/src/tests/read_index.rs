@@ -6,7 +6,7 @@ use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::v1::{CountRequest, ReadConcern};
 use tonic::{Code, Status};
 
-use super::{ReplicaSet, TestMember, insert, until};
+use super::{ReplicaSet, TestMember, insert, limits, until};
 
 /// A leader with one document, a follower, and a member that is cut off. Nobody starts an election or a round of heartbeats.
 async fn quiet(set: &ReplicaSet) -> [&TestMember; 3] {
@@ -33,7 +33,7 @@ async fn count(member: &TestMember) -> Result<u64, Status> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_needs_one_followers_stored_vote_and_no_heartbeat() {
-    let set = ReplicaSet::start().await;
+    let set = ReplicaSet::start_with_quick_elections(limits()).await;
     let [leader, follower, _] = quiet(&set).await;
     // Raft's task is held, so the follower answers no heartbeat. A shutdown of Raft would end the whole member.
     let (held, is_held) = tokio::sync::oneshot::channel();
@@ -56,7 +56,7 @@ async fn a_read_needs_one_followers_stored_vote_and_no_heartbeat() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_has_not_heard_of_a_later_vote_answers_no_read() {
-    let set = ReplicaSet::start().await;
+    let set = ReplicaSet::start_with_quick_elections(limits()).await;
     let [leader, follower, candidate] = quiet(&set).await;
     assert_eq!(count(leader).await.unwrap(), 1);
     let request = pb::VoteRequest {

@@ -76,6 +76,14 @@ impl ReplicaSet {
         Self::start_with(3, limits(), 1 << 30).await
     }
 
+    /// Three members with these limits and [quick elections](Self::use_quick_elections).
+    pub async fn start_with_quick_elections(limits: Limits) -> Self {
+        let mut set = Self::new(limits, 1 << 30, false);
+        set.use_quick_elections();
+        set.elect(3).await;
+        set
+    }
+
     /// Three members whose customer key is a multi-Region key.
     pub async fn start_with_multi_region_key() -> Self {
         let mut set = Self::new(limits(), 1 << 30, true);
@@ -91,9 +99,10 @@ impl ReplicaSet {
         set
     }
 
-    /// Three members on simulated disks, which can be slow.
+    /// Three members on simulated disks, which can be slow for longer than the election timeout.
     pub async fn start_on_simulated_disks() -> Self {
         let mut set = Self::new(limits(), 1 << 30, false);
+        set.use_quick_elections();
         set.disks = (1..=3).map(|id| (id, SimDisk::new(1 << 30))).collect();
         set.elect(3).await;
         set
@@ -152,7 +161,7 @@ impl ReplicaSet {
         config.backup.ship_interval = Span::millis(200);
         // These times keep a leader in office on a busy machine.
         config.raft.heartbeat_interval = Span::millis(100);
-        config.raft.election_timeout = Span::millis(2400);
+        config.raft.election_timeout = Span::secs(5);
         Self {
             cluster,
             members: Vec::new(),
@@ -181,6 +190,11 @@ impl ReplicaSet {
         let authority = Authority::create(&self.home.join("certs"), self.cluster.as_str()).unwrap();
         authority.issue(&Holder::Client("operator".to_owned()), None).unwrap();
         self.authority = Some(authority);
+    }
+
+    /// Halves the election timeout of the members that start from now on, for a test in which a leader or its majority is lost.
+    pub fn use_quick_elections(&mut self) {
+        self.config.raft.election_timeout = Span::millis(2400);
     }
 
     /// Kills all members, and configures a new replica set of the members 1 to `count` with the same customer key. No member is started.

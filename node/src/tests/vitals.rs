@@ -94,7 +94,7 @@ async fn shown(member: &TestMember) -> (u64, RaftRole, ServingStatus) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_names_no_leader_and_is_unhealthy_until_a_majority_returns() {
     for is_leader in [true, false] {
-        let mut set = ReplicaSet::start().await;
+        let mut set = ReplicaSet::start_with_quick_elections(limits()).await;
         let id = if is_leader { set.leader().await.id } else { set.follower().await.id };
         let others = Vec::from_iter((1..=3).filter(|other| *other != id));
         others.iter().for_each(|other| set.kill(*other));

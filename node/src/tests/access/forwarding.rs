@@ -119,7 +119,7 @@ async fn a_new_password_can_be_set_through_a_follower_and_ends_the_old_one_at_on
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_is_out_of_touch_does_not_call_a_password_wrong() {
-    let secured = Secured::start(3).await;
+    let secured = Secured::start_with_quick_elections(Default::default()).await;
     let leader = secured.set.leader().await;
     let follower = secured.set.follower().await;
     secured.set.applied_everywhere(leader.last_index()).await;

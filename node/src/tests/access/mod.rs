@@ -40,7 +40,17 @@ impl Secured {
     }
 
     async fn start_with(members: u64, settings: AccessSettings) -> Self {
+        Self::elect(ReplicaSet::new(limits(), 1 << 30, false), members, settings).await
+    }
+
+    /// Three members that soon notice the loss of their leader.
+    async fn start_with_quick_elections(settings: AccessSettings) -> Self {
         let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+        set.use_quick_elections();
+        Self::elect(set, 3, settings).await
+    }
+
+    async fn elect(mut set: ReplicaSet, members: u64, settings: AccessSettings) -> Self {
         let certs = TempDir::new().unwrap();
         let authority = Authority::create(certs.path(), set.cluster.as_str()).unwrap();
         authority.issue(&Holder::Client("operator".to_owned()), None).unwrap();

@@ -46,7 +46,7 @@ async fn a_revocation_holds_for_the_next_write_on_every_connection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_applies_revocations_and_stops_reading_when_it_is_out_of_touch() {
     let settings = AccessSettings { max_staleness: Duration::from_secs(3), ..AccessSettings::default() };
-    let mut secured = Secured::start_with(3, settings).await;
+    let mut secured = Secured::start_with_quick_elections(settings).await;
     secured.user("ada", &["readWrite"]).await.ok(write()).await;
     secured.user("bob", &["read"]).await;
     let follower = secured.set.follower().await;

@@ -66,7 +66,7 @@ async fn a_handover_takes_one_retry_and_is_streamed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_majority_stops_being_primary_and_ends_its_writes() {
-    let mut set = ReplicaSet::start().await;
+    let mut set = ReplicaSet::start_with_quick_elections(limits()).await;
     let leader = set.leader().await.id;
     let mut wire = Wire::open(&set.member(leader).address).await;
     wire.ok(insert(1)).await;

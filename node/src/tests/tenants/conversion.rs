@@ -7,8 +7,8 @@ use coffer_keyring::kms::{KeyName, Region};
 use coffer_replica::PausePoint::{BackupKeysDestroyed, ConversionPrepared, DatabaseConverted};
 
 use super::{
-    ReplicaSet, count, eventually, holds, insert, kill_and_restart, pause_leader, read_backups, ship_log,
-    start_with_backups, until_details,
+    ReplicaSet, count, elect_with_backups, eventually, holds, insert, kill_and_restart, pause_leader,
+    read_backups, set_with_quick_elections, ship_log, start_with_backups, until_details,
 };
 
 fn new_key(set: &ReplicaSet) -> KeyName {
@@ -59,7 +59,7 @@ async fn a_conversion_covers_databases_and_backups_when_the_leader_is_killed_aft
     for (point, passes) in
         [(ConversionPrepared, 0), (DatabaseConverted, 0), (DatabaseConverted, 1), (BackupKeysDestroyed, 0)]
     {
-        let (mut set, client) = start_with_backups().await;
+        let (mut set, client) = elect_with_backups(set_with_quick_elections()).await;
         let name = "acme";
         let marker = format!("q7Zk-{name}-Wd93");
         let databases = ["orders", "payments"].map(|database| format!("{name}_{database}"));

@@ -8,8 +8,8 @@ use coffer_replica::PausePoint::{
 };
 
 use super::{
-    ReplicaSet, eventually, holds, insert, kill_and_restart, pause_leader, read_backups, set_rule, ship_log,
-    start_with_backups, until_details,
+    ReplicaSet, elect_with_backups, eventually, holds, insert, kill_and_restart, pause_leader, read_backups,
+    set_rule, set_with_quick_elections, ship_log, start_with_backups, until_details,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,7 +49,7 @@ async fn an_erasure_waits_until_the_members_clocks_reach_its_time() {
 
 /// Erases one tenant after the other, and kills the leader one pass of the `points` later each time. Returns the number of kills.
 async fn kill_at_each_pass(points: &[PausePoint]) -> usize {
-    let (mut set, client) = start_with_backups().await;
+    let (mut set, client) = elect_with_backups(set_with_quick_elections()).await;
     set_rule(&client).await;
     for passes in 0.. {
         let name = format!("t{passes}");

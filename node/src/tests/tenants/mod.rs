@@ -24,12 +24,9 @@ use tokio::time::{Instant, sleep};
 use self::backup_contents::BackupContents;
 use super::{POLL_INTERVAL, ReplicaSet, TIMEOUT, limits};
 
-/// Three members that replace a killed leader quickly, with backups in a directory.
-///
-/// A busy machine can cause additional elections with these times. So the tests here call only through the driver, and retry what the driver
-/// doesn't retry.
+/// Three members that soon notice a revoked key, with backups in a directory.
 pub(super) async fn start_with_backups() -> (ReplicaSet, Client) {
-    elect_with_backups(set_with_quick_elections()).await
+    elect_with_backups(set_with_quick_probes()).await
 }
 
 /// Starts three members of `set`, with backups in a directory.
@@ -40,10 +37,19 @@ pub(super) async fn elect_with_backups(mut set: ReplicaSet) -> (ReplicaSet, Clie
     (set, client)
 }
 
-/// A replica set without members yet, which will replace a killed leader quickly.
+/// A replica set without members yet, for a test that kills many leaders.
+///
+/// A busy machine can cause additional elections with this timeout. So such a test calls only through the driver, and retries what the driver
+/// doesn't retry.
 pub(super) fn set_with_quick_elections() -> ReplicaSet {
-    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
+    let mut set = set_with_quick_probes();
     set.config.raft.election_timeout = Span::millis(1200);
+    set
+}
+
+/// A replica set without members yet, which will soon notice a revoked key.
+fn set_with_quick_probes() -> ReplicaSet {
+    let mut set = ReplicaSet::new(limits(), 1 << 30, false);
     set.config.health.interval = Span::millis(500);
     set.config.health.confirm = Span::millis(200);
     set

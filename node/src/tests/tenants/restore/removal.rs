@@ -62,7 +62,7 @@ async fn a_removal_without_backups_promises_no_restore() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_tenant_is_removed_although_backups_are_paused() {
-    let mut set = crate::tests::tenants::set_with_quick_elections();
+    let mut set = crate::tests::tenants::set_with_quick_probes();
     set.elect(1).await;
     crate::tests::tenants::operator::set_store(&set, "store").await;
     let client = set.client();

@@ -11,8 +11,8 @@ use coffer_replica::PausePoint::{RestorePieceStaged, RestoreSaved, RestoreSwitch
 
 use super::{at, change_acme, outcome, pause_restore, restore, run, start, try_restore, until_backed_up};
 use crate::tests::tenants::{
-    count, holds, insert, kill_and_restart, pause_leader, set_rule, ship_log, start_with_backups,
-    until_details,
+    count, elect_with_backups, holds, insert, kill_and_restart, pause_leader, set_rule,
+    set_with_quick_elections, ship_log, until_details,
 };
 
 const DATABASES: [&str; 2] = ["acme_orders", "acme_payments"];
@@ -30,7 +30,7 @@ async fn watch_for_a_mix(client: &Client, is_done: &AtomicBool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_reader_sees_a_mix_when_the_leader_is_killed_after_any_step_of_a_restore() {
-    let (mut set, client) = start_with_backups().await;
+    let (mut set, client) = elect_with_backups(set_with_quick_elections()).await;
     set_rule(&client).await;
     for database in DATABASES {
         insert(&client, database, vec![doc! {}; 2]).await;
