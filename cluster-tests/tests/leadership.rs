@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bson::{Document, doc};
 use coffer_client::{CountOptions, FindOptions};
-use coffer_cluster_tests::write_load::{Load, LoadOptions, bulk};
+use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_proto::v1::documents_client::DocumentsClient;
 use coffer_proto::v1::{
@@ -311,10 +311,6 @@ async fn a_leader_that_is_paused_for_longer_than_its_lease_stays() -> anyhow::Re
         settings.text("raft.election_timeout", "8s");
     });
     let mut cluster = builder.start().await?;
-    // A new leader replaces append streams, and a pause just after a stream's end causes an early election.
-    // The writes separate the pause from the replacement.
-    let documents = cluster.client()?.database("db").collection("c");
-    bulk(&documents, 0, 200, 1, &mut seeded()).await?;
     // The lease lasts 4.6 s at most, and no member stands before 8.3 s.
     ensure!(survives_pause(&mut cluster, Duration::from_secs(5)).await?, "{}", cluster.log_tails());
     cluster.finish()
