@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use coffer_archive::{ArchiveError, Chain};
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keyring::kms::KeyName;
@@ -12,7 +13,6 @@ use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
 use coffer_replica::Serving;
 use coffer_replica::jobs::{JobError, Jobs, Next, Step};
-use coffer_storage::Feature;
 use futures::future::join_all;
 
 use super::schedule::{self, Moment};
@@ -34,6 +34,10 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The upper limit of the backoff after a failed attempt. The backoff doubles with each failure.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
+/// The pauses after the failed attempts of one job.
+const BACKOFF: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(RETRY).with_max_delay(MAX_BACKOFF).without_max_times();
+
 /// The most attempts of a restore test. A backup has no such limit, and is retried until it succeeds.
 const TEST_ATTEMPTS: u32 = 3;
 
@@ -43,8 +47,10 @@ struct Coordinator {
     term: u64,
     /// When the assigned member last reported on the job, or when the job was assigned.
     last_report: Instant,
-    /// The earliest start of the next attempt, and the backoff from which that time was computed.
-    next_attempt: (Instant, Duration),
+    /// The earliest start of the next attempt.
+    next_attempt: Instant,
+    /// The pauses after further failures of the current job.
+    backoff: ExponentialBackoff,
     /// The id of the member whose attempt failed last. The next attempt prefers any other member.
     failed: u64,
     /// Whether the running attempt has reported that it waits for the store.
@@ -60,7 +66,8 @@ pub(super) fn start(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>,
         serving: serving.clone(),
         term,
         last_report: now,
-        next_attempt: (now, Duration::ZERO),
+        next_attempt: now,
+        backoff: BACKOFF.build(),
         failed: 0,
         is_stalled: false,
         problem: None,
@@ -100,12 +107,12 @@ impl Coordinator {
         let reports = self.ask_members().await;
         let Some(job) = record.job.clone() else {
             self.problem = None;
-            self.next_attempt.1 = Duration::ZERO;
+            self.backoff = BACKOFF.build();
             return Ok(Next::After(IDLE_INTERVAL));
         };
         if job.member_id != 0 {
             self.watch(&job, reports.get(&job.member_id)).await?;
-        } else if Instant::now() < self.next_attempt.0 {
+        } else if Instant::now() < self.next_attempt {
             return Ok(Next::After(IDLE_INTERVAL));
         } else if job.chain == 0 && !job.test {
             self.begin_chain(record, &job, cmk, &arn).await?;
@@ -163,7 +170,7 @@ impl Coordinator {
             cmk_arn: arn.to_owned(),
             version: 1,
             lock: schedule::store_lock(&record).into(),
-            has_detached_wraps: self.serving.features().has(Feature::TenantLifecycle),
+            has_detached_wraps: true,
             ..Default::default()
         };
         let place = backups.place(&record, &chain)?;
@@ -191,12 +198,11 @@ impl Coordinator {
                     .map(drop);
             }
             Err(error) => {
-                return {
-                    self.pause(format!("can't start a full backup: {error}"));
-                    Ok(())
-                };
+                self.pause(format!("can't start a full backup: {error}"));
+                return Ok(());
             }
         };
+        self.problem = None;
         *lock(&self.backups.leading.chain_problem) = None;
         chain.open = Some(OpenChain { head: created.head().encode(), ..OpenChain::default() });
         let applied = self.serving.engine.databases().applied_index();
@@ -305,7 +311,8 @@ impl Coordinator {
     }
 
     /// Records that a scheduled full backup has become an incremental one because of `problem`.
-    fn note_fallback(&self, problem: String) {
+    fn note_fallback(&mut self, problem: String) {
+        self.problem = None;
         tracing::warn!(problem, "taking an incremental backup instead of a full one");
         let mut known = lock(&self.backups.leading.chain_problem);
         *known = Some((known.take().map_or_else(Instant::now, |(since, _)| since), problem));
@@ -314,7 +321,6 @@ impl Coordinator {
     /// Reports `problem` as the job's failure, and doubles the backoff before the next attempt.
     fn pause(&mut self, problem: String) {
         self.problem = Some(problem);
-        let pause = (self.next_attempt.1 * 2).clamp(RETRY, MAX_BACKOFF);
-        self.next_attempt = (Instant::now() + pause, pause);
+        self.next_attempt = Instant::now() + self.backoff.next().unwrap_or(MAX_BACKOFF);
     }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use coffer_archive::{ArchiveError, Catalog, Chain, Target};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::BackupRecord;
@@ -208,19 +209,19 @@ fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Cat
         }
         pace.wait(Instant::now() + POLL_INTERVAL)?;
     }
-    let mut pause = POLL_INTERVAL;
+    let backoff = ExponentialBuilder::new().with_min_delay(POLL_INTERVAL).without_max_times().build();
+    let mut pauses = backoff.take_while(|pause| *pause <= SHIPPING_TIMEOUT / 4);
     loop {
         let catalog = backups.catalog_for(record, Target::Index(index), &pace.retries(None))?;
         if catalog.plan(Target::Index(index)).is_ok_and(|plan| plan.backup.id == newest) {
             return Ok(catalog);
         }
-        if pause > SHIPPING_TIMEOUT / 4 {
+        let Some(pause) = pauses.next() else {
             let why = format!("the store lacks backup {newest}, or a part of its log before index {index}");
             let mut problems = catalog.problems.into_iter().chain(catalog.archived);
             return Err(problems.next().map_or(BackupError::Differs(why), Into::into));
-        }
+        };
         pace.wait(Instant::now() + pause)?;
-        pause *= 2;
     }
 }
 

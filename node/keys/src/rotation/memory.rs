@@ -7,10 +7,16 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+
 /// The backoff after a member's first refusal of an order. Each further refusal doubles the backoff, up to
 /// `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// The pauses after the consecutive refusals of one member.
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).without_max_times();
 
 /// Number of refusals before an alert: about fifteen seconds of retries.
 const REFUSALS_BEFORE_ALERT: u32 = 4;
@@ -27,7 +33,7 @@ pub(super) struct Memory {
 #[derive(Debug)]
 struct Backoff {
     until: Instant,
-    pause: Duration,
+    pauses: ExponentialBackoff,
     times: u32,
     text: String,
 }
@@ -54,11 +60,12 @@ impl Memory {
 
     /// Records that `member` has refused an order for the reason `text`, and extends the member's backoff.
     pub(super) fn refused(&mut self, member: u64, text: String, now: Instant) {
-        let (pause, times) = match self.refusals.get(&member) {
-            None => (FIRST_PAUSE, 1),
-            Some(last) => ((last.pause * 2).min(LONGEST_PAUSE), last.times.saturating_add(1)),
+        let (mut pauses, times) = match self.refusals.remove(&member) {
+            None => (PAUSES.build(), 1),
+            Some(last) => (last.pauses, last.times.saturating_add(1)),
         };
-        self.refusals.insert(member, Backoff { until: now + pause, pause, times, text });
+        let until = now + pauses.next().unwrap_or(LONGEST_PAUSE);
+        self.refusals.insert(member, Backoff { until, pauses, times, text });
     }
 
     /// Records that `member` has executed an order, which ends the member's backoff.
