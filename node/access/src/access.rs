@@ -453,9 +453,7 @@ fn stored_roles<'a>(users: &'a Users, who: &Identity) -> Option<&'a [GrantedRole
     let login = who.login.as_ref()?;
     let user =
         users.get(&login.name).filter(|user| login.user_id.as_ref().is_none_or(|id| *id == user.id))?;
-    // A follower of release 0.3.0 or earlier forwards a command without the client's address, but has checked that address at the
-    // login.
-    (who.remote.member().is_some() || users.admits(&login.name, &who.remote)).then_some(&user.roles)
+    users.admits(&login.name, &who.remote).then_some(&user.roles)
 }
 
 /// The message of a refusal. Tools recognize MongoDB's "requires authentication" and "not authorized".

@@ -36,18 +36,13 @@ impl Identity {
     /// The client that a follower has described over the connection `peer`, which must belong to an unsealed member.
     ///
     /// # Errors
-    /// The client's address can't be read.
+    /// The client's address is missing, or can't be read.
     pub fn from_forwarded(peer: &Arc<Remote>, caller: ForwardedCaller) -> Result<Self, Refusal> {
         let ForwardedCaller { login, connection, password_salt } = caller;
-        let remote = match connection {
-            Some(ForwardedConnection { client_address, called_address, has_tls }) => {
-                let invalid = |_| Refusal::argument("the address of a forwarded call's client is invalid");
-                let address = client_address.parse().map_err(invalid)?;
-                Remote::behind(peer, address, called_address.parse().ok(), has_tls)
-            }
-            // A follower of release 0.3.0 or earlier doesn't describe the connection.
-            None => peer.clone(),
-        };
+        let ForwardedConnection { client_address, called_address, has_tls } = connection.unwrap_or_default();
+        let invalid = |_| Refusal::argument("the address of a forwarded call's client is invalid");
+        let address = client_address.parse().map_err(invalid)?;
+        let remote = Remote::behind(peer, address, called_address.parse().ok(), has_tls);
         let login = login.map(|ForwardedLogin { name, database, user_id }| {
             Login::with_salt(UserName { name, database }, user_id, password_salt)
         });

@@ -15,12 +15,11 @@ use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 use coffer_replica::RaftView;
 use coffer_replica::RaftWatch;
-use coffer_replica::{Deadline, Member, PeerCall, PeerCallError, Refusal, ServiceError};
+use coffer_replica::{Deadline, Member, PeerCall, Refusal, ServiceError};
 use coffer_storage::raft::Raft;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout_at};
-use tonic::Code;
 
 use crate::arguments::{Arguments, whole};
 use crate::context::Context;
@@ -196,16 +195,10 @@ async fn applied_at(member: &Member, peer: u64, index: u64) {
         let ask = async {
             PeerCall::new(member, peer, member.limits().default_deadline)?.await_applied(index).await
         };
-        match ask.await {
-            Ok(()) => return,
-            // A version without the call refuses it in one of these ways, and promises only to hold the entry.
-            Err(PeerCallError::Refused(status))
-                if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) =>
-            {
-                return;
-            }
-            Err(_) => sleep(PAUSE).await,
+        if ask.await.is_ok() {
+            return;
         }
+        sleep(PAUSE).await;
     }
 }
 

@@ -32,8 +32,6 @@ async fn an_empty_founding_stops_when_the_volumes_come_back_in_turn() {
     insert(&application, "shop", vec![doc! {}]).await;
     let real = set.leader().await.member.founding().unwrap();
     (1..=3).for_each(|id| unmount(&mut set, id));
-    // A held release must not make the second founding look like one of that release.
-    "0.3.0".clone_into(&mut set.config.cluster.hold_release);
     set.elect(3).await;
     assert!(real.prevails_over(&set.leader().await.member.founding().unwrap()));
     for member in &set.members {

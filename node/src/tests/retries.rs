@@ -12,7 +12,6 @@ use coffer_proto::v1::{
 };
 use coffer_proto::wire::reason as reasons;
 use coffer_replica::{Deadline, RetryToken, ServiceError};
-use coffer_storage::Feature;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -260,10 +259,6 @@ async fn the_time_of_an_id_is_that_of_the_first_try() {
 async fn so_is_that_of_inserted_documents() {
     let set = ReplicaSet::start().await;
     let leader = set.leader().await;
-    let serving = leader.member.serving().unwrap();
-    until("all members have told their version", || async { serving.features().has(Feature::TimedIds) })
-        .await;
-    drop(serving);
     let second = || bson::DateTime::now().timestamp_millis() / 1000;
     let added = InsertRequest {
         retry_token: token(2, 1),

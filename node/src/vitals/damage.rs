@@ -39,9 +39,6 @@ impl DamageWatch {
                 Some(format!("its repair has failed ({why})"))
             }
             _ if !record.is_saved() => Some("the disk doesn't take the file damaged.json".to_owned()),
-            _ if round.vitals.len() == 1 && !round.older_peers.is_empty() => {
-                Some("its repair waits until another member runs release 0.4.0 or later".to_owned())
-            }
             _ if !can_be_spared(keys.member.identity().member_id.0, round) => {
                 Some("its repair waits until a healthy majority can do without this member".to_owned())
             }
@@ -61,7 +58,7 @@ fn can_be_spared(own: u64, round: &Round) -> bool {
     let peers = || round.vitals.iter().filter(|(id, _)| **id != own);
     let stays = |id: &u64, vitals: &Vitals| vitals.may_lead && (!vitals.has_damage || *id > own);
     let staying = peers().filter(|(id, vitals)| round.voters.contains(id) && stays(id, vitals)).count();
-    staying + round.older_peers.intersection(&round.voters).count() > round.voters.len() / 2
+    staying > round.voters.len() / 2
 }
 
 #[cfg(test)]
@@ -72,7 +69,7 @@ mod tests {
     fn round(answers: &[(u64, bool)]) -> Round {
         let vitals = |has_damage| Vitals { may_lead: true, has_damage, ..Vitals::default() };
         let vitals = answers.iter().map(|(id, has_damage)| (*id, vitals(*has_damage))).collect();
-        Round { voters: [1, 2, 3].into(), vitals, ..Round::default() }
+        Round { voters: [1, 2, 3].into(), vitals }
     }
 
     #[test]
@@ -81,7 +78,5 @@ mod tests {
         assert!(!can_be_spared(2, &round(&[(1, false), (2, true)])), "member 3 is down");
         let two_damaged = round(&[(1, true), (2, true), (3, false)]);
         assert_eq!([1, 2].map(|id| can_be_spared(id, &two_damaged)), [true, false]);
-        let mixed = Round { older_peers: [3].into(), ..round(&[(1, true), (2, false)]) };
-        assert!(can_be_spared(1, &mixed), "a member of an older release votes too");
     }
 }

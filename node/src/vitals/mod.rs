@@ -102,7 +102,7 @@ impl Rounds {
         note_leader(serving, &round);
         probe_disk(serving, &mut self.stalled_at);
         let mut silent = keys.member.peers();
-        silent.retain(|id, _| !round.vitals.contains_key(id) && !round.older_peers.contains(id));
+        silent.retain(|id, _| !round.vitals.contains_key(id));
         self.silent_peers.send_replace(silent);
         if self.damage.take(keys, serving, &round) {
             self.needs_repair.notify_one();
@@ -132,9 +132,6 @@ fn note_leader(serving: &Serving, round: &Round) {
     let Some(leader) = serving.with_view(|view| view.leader().id) else { return };
     if let Some(silence_ms) = round.vitals.get(&leader).and_then(|vitals| vitals.majority_silence_ms) {
         serving.note_confirmed_leader(Duration::from_millis(silence_ms));
-    } else if round.older_peers.contains(&leader) {
-        // A leader of release 0.3.0 can't say, so its answer must do.
-        serving.note_confirmed_leader(Duration::ZERO);
     }
 }
 

@@ -11,8 +11,7 @@ use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{EraseTenantRequest, TenantErasure};
 use coffer_proto::{MANAGED_KEY, message};
 use coffer_replica::jobs::{Failures, Step};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 
 use crate::{NEXT_ROUND, managed_records};
 
@@ -34,13 +33,12 @@ pub async fn erase(
         return Err(Refusal::argument("the waiting time can be 366 days at most").into());
     }
     let (tenant, _) = store::find(serving, &request.name, deadline).await?;
-    require(serving.features(), Feature::TenantLifecycle)?;
     // An erasure needs encryption, because members destroy a record by destroying the keys of the files that
     // contain the record.
     require_encryption(serving)?;
     // The waiting time must not count from this member's own clock, which may be behind.
     if backups.member.time().belief().time_ms.is_none() {
-        let why = "no majority of the members has agreed on the time yet: check their clocks, finish an upgrade, and retry";
+        let why = "no majority of the members has agreed on the time yet: check their clocks, and retry";
         return Err(Refusal::not_now(why).into());
     }
     policy::ensure_receipt_key(serving).await?;

@@ -29,7 +29,7 @@ use coffer_backup::Backups;
 use coffer_keys::tenants::store;
 use coffer_replica::jobs::{Job, Jobs, Next};
 use coffer_replica::{ServiceError, Serving};
-use coffer_storage::{Feature, TenantRecords};
+use coffer_storage::TenantRecords;
 
 pub use crate::cleanup::{PastTenant, inherit_cleanup};
 pub use crate::confirm_time::confirm_time;
@@ -75,8 +75,8 @@ pub fn lead(jobs: &Jobs, backups: &Arc<Backups>, serving: &Arc<Serving>) {
     );
 }
 
-/// The tenants' records; `None` while the replica set has never had a tenant, or while a member runs release 0.2.0.
+/// The tenants' records; `None` while the replica set has never had a tenant.
 fn managed_records(serving: &Serving) -> Result<Option<Arc<TenantRecords>>, ServiceError> {
     let records = store::read(serving)?;
-    Ok((records.changed_at() != 0 && serving.features().has(Feature::TenantLifecycle)).then_some(records))
+    Ok((records.changed_at() != 0).then_some(records))
 }

@@ -8,8 +8,7 @@ use coffer_proto::internal::v1::{PlaceRecord, TenantRecord};
 use coffer_proto::message;
 use coffer_proto::v1::{AttestKeyPlaceRequest, Attestation, KeyPlace, KeyPlaceKind};
 use coffer_replica::jobs::Step;
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 
 use crate::NEXT_ROUND;
 use crate::cleanup::machine::{pending_places, reviewed};
@@ -51,7 +50,6 @@ pub async fn attest(
     let by = checked_text("the name of who attests", &request.by, MAX_NAME_BYTES)?;
     let statement = checked_text("the statement", &request.statement, MAX_STATEMENT_BYTES)?;
     store::latest(serving, deadline).await?;
-    require(serving.features(), Feature::TenantLifecycle)?;
     let detail = format!("{by:?}, logged in as {user}, attests the destruction of the place");
     let attestation = message!(Attestation { by, statement, at_ms: serving.now_ms(), user });
     let place = ledger::attest(backups, serving, request.place_id.trim(), attestation).await?;

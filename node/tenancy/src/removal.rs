@@ -8,7 +8,6 @@ use coffer_keys::tenants::{self, begin_removal, find_listed, is_revoked, store};
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{RemoveTenantRequest, RemoveTenantResponse};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, refuse_unless_leader};
-use coffer_storage::Feature;
 
 /// Removes a tenant. A retry completes a removal that was interrupted.
 ///
@@ -26,7 +25,7 @@ pub async fn remove(
         && tenant.removed_index == 0
         && tenant.erasure.is_none_or(|erasure| !erasure.has_begun())
         && !store::databases(serving, &tenant).is_empty();
-    if drops_last_state && serving.features().has(Feature::TenantLifecycle) && has_backups(serving)? {
+    if drops_last_state && has_backups(serving)? {
         Box::pin(save_last_state(backups, serving, &tenant, deadline)).await?;
     }
     tenants::remove(&backups.keys, &*backups.commands.access, serving, request, deadline).await

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::{GrantedRole, RoleRecord, UserRecord};
-use coffer_replica::{Refusal, ServiceError, require};
-use coffer_storage::Feature;
+use coffer_replica::{Refusal, ServiceError};
 use prost::Message;
 
 use super::{Edit, add_privileges, limits};
@@ -23,7 +22,7 @@ const MAX_CUSTOM_DATA_BYTES: usize = 4096;
 /// A member computes them for each password over gRPC.
 const MAX_ITERATIONS: u32 = 1_000_000;
 
-/// The format of a user whom earlier versions would give other rights, or lose keys of.
+/// The format of a user with keys for SCRAM-SHA-1, restrictions or custom roles.
 const EXTENDED_FORMAT: u32 = 2;
 
 impl Edit {
@@ -31,10 +30,8 @@ impl Edit {
     pub(super) fn check(&self, before: &Users, after: &mut Users, reach: Right) -> Result<(), ServiceError> {
         // What users change of their own is small, and must work in a full database.
         let has_share = !self.is_own && !self.access.permits(&self.who, Right::GrantRole, Resource::SET);
-        limits::check(before, after, has_share, self.serving.features())?;
-        let is_supported = || require(self.serving.features(), Feature::Dumps);
+        limits::check(before, after, has_share)?;
         for name in changed(&before.roles.0, &after.roles.0) {
-            is_supported()?;
             after.roles.edit().get_mut(&name).map(Arc::make_mut).map(finish_role).transpose()?;
             let own = grant_of(&name);
             if after
@@ -51,7 +48,6 @@ impl Edit {
         for name in changed(&before.by_name, &after.by_name) {
             if let Some(user) = after.by_name.get_mut(&name).map(Arc::make_mut) {
                 finish_user(user)?;
-                (user.format == EXTENDED_FORMAT).then(is_supported).transpose()?;
             }
             self.check_user_reach(before, before, &name, reach)?;
             self.check_user_reach(before, after, &name, reach)?;

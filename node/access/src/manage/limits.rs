@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use coffer_proto::internal::v1::Restriction;
 use coffer_replica::Refusal;
-use coffer_storage::{Feature, Features};
 use prost::Message;
 
 use crate::users::Users;
@@ -14,30 +13,22 @@ use crate::users::Users;
 /// Users, custom roles, and their bytes in memory.
 type Usage = [usize; 3];
 
-/// Roles are among 4,096 system records, and so are users while a member runs release 0.2.0. Keys and alerts need the rest.
-const LIMITS: Usage = [2048, 640, 64 << 20];
+/// The limits of a replica set. There is room for three users for each of 10,000 tenants. Roles are among 4,096 system records, of which
+/// keys and alerts need the rest.
+const LIMITS: Usage = [32_768, 640, 64 << 20];
 
-/// Once all members know tenants' logins, there is room for three users for each of 10,000 tenants. The share of a database stays.
-const LIMITS_WITH_TENANTS: Usage = [32_768, LIMITS[1], LIMITS[2]];
-
-/// A database has one of so many shares. The last is kept for the administrators of all databases.
-const SHARES: usize = 8;
+/// The share of one database. One share of the limits is kept for the administrators of all databases.
+const SHARE: Usage = [256, 80, 8 << 20];
 
 /// About what an entry of a list takes in memory, besides its encoding.
 const ENTRY_BYTES: usize = 100;
 
 /// Refuses a change that grows beyond a limit. A caller who administers only some databases `has_share`.
-pub(super) fn check(
-    before: &Users,
-    after: &Users,
-    has_share: bool,
-    features: Features,
-) -> Result<(), Refusal> {
+pub(super) fn check(before: &Users, after: &Users, has_share: bool) -> Result<(), Refusal> {
     let before = by_database(before);
     let after = by_database(after);
-    let limits = if features.has(Feature::TenantLifecycle) { LIMITS_WITH_TENANTS } else { LIMITS };
-    for (kind, limit) in limits.into_iter().enumerate() {
-        let share = LIMITS[kind] / SHARES;
+    for (kind, limit) in LIMITS.into_iter().enumerate() {
+        let share = SHARE[kind];
         let total = |all: &BTreeMap<&str, Usage>| all.values().map(|usage| usage[kind]).sum::<usize>();
         let had = |database: &str| before.get(database).map_or(0, |usage| usage[kind]);
         let exceeding = after.iter().find(|(database, usage)| usage[kind] > share.max(had(database)));
@@ -95,20 +86,15 @@ mod tests {
     use super::*;
     use crate::UserName;
 
-    fn check(before: &Users, after: &Users, has_share: bool) -> Result<(), Refusal> {
-        super::check(before, after, has_share, Features::OWN)
-    }
-
     #[test]
-    fn each_of_ten_thousand_tenants_can_have_users_once_all_members_are_upgraded() {
+    fn each_of_ten_thousand_tenants_can_have_users() {
         let mut users = Users::default();
         for name in (0..30_000).map(|number| number.to_string()) {
             let user =
                 UserRecord { database: "admin".to_owned(), name: name.clone(), ..UserRecord::default() };
             users.by_name.insert(UserName::new("admin", &name), user.into());
         }
-        let is_allowed = |features| super::check(&Users::default(), &users, false, features).is_ok();
-        assert_eq!([Features::OWN, Features::OLDEST].map(is_allowed), [true, false]);
+        assert_eq!(check(&Users::default(), &users, false), Ok(()));
     }
 
     /// Adds roles to a database until one is refused, and returns how many were not.

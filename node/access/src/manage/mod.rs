@@ -22,9 +22,7 @@ mod users;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_document::ErrorCode;
-use coffer_replica::{Deadline, Member, PeerCall, Refusal, ServiceError, Serving, detached, linearize};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, Member, PeerCall, ServiceError, Serving, detached, linearize};
 use futures::future::join_all;
 use tokio::time::timeout_at;
 
@@ -143,10 +141,6 @@ impl Edit {
         let turn = timeout_at(self.deadline.at(), self.access.changing.lock()).await;
         let _turn = turn.map_err(|_| ServiceError::Deadline("other changes of users were complete"))?;
         linearize(&self.serving.raft, &self.deadline).await?;
-        if !self.serving.features().has(Feature::Users) {
-            let message = "a member runs an older version without users, or has never answered: upgrade and start all members first";
-            return Err(Refusal::new(ErrorCode::CommandNotSupported, message).into());
-        }
         // An earlier change in the queue may have taken the caller's rights.
         self.authorize(&change).await?;
         let reaches = change.reaches();

@@ -9,8 +9,8 @@ use coffer_keyring::TenantId;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::tenants::{Logins, store};
 use coffer_proto::internal::v1::{GrantedRole, TenantRecord};
-use coffer_replica::{Boxed, Deadline, Refusal, ServiceError, Serving, linearize, require};
-use coffer_storage::{Feature, TenantRecords, user_tag};
+use coffer_replica::{Boxed, Deadline, Refusal, ServiceError, Serving, linearize};
+use coffer_storage::{TenantRecords, user_tag};
 use tokio::sync::MutexGuard;
 use tokio::time::timeout_at;
 
@@ -37,7 +37,6 @@ pub(super) fn check_new_grants(serving: &Serving, before: &Users, after: &Users)
                 .into());
             }
             let Some(tenant) = scoped_tenant(database) else { continue };
-            require(serving.features(), Feature::TenantLifecycle)?;
             if store::read(serving)?.named(tenant).is_none_or(|(tenant, _)| tenant.is_removed) {
                 let why = format!(
                     "there is no tenant {tenant:.64} to grant rights on: `coffer tenant list` shows them"
@@ -163,7 +162,7 @@ async fn note_dropped_users(
 ) -> Result<(), ServiceError> {
     let dropped = before.by_name.iter().filter(|(name, _)| !after.by_name.contains_key(name));
     let tags = BTreeSet::from_iter(dropped.map(|(_, user)| user_tag(user)));
-    if tags.is_empty() || !serving.features().has(Feature::DetachedCustomData) {
+    if tags.is_empty() {
         return Ok(());
     }
     let note = |tenant: &mut TenantRecord| {

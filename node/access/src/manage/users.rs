@@ -6,7 +6,6 @@ use bytes::Bytes;
 use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::{GrantedRole, Restriction, ScramKeys, UserRecord};
 use coffer_replica::{Refusal, ServiceError};
-use coffer_storage::Feature;
 use zeroize::Zeroizing;
 
 use super::Edit;
@@ -138,8 +137,7 @@ impl UserFields {
             )
             .into());
         }
-        let is_stored = mechanism == Mechanism::Sha256 || edit.serving.features().has(Feature::Dumps);
-        if !is_stored || !mechanisms(&edit.access).contains(&mechanism) {
+        if !mechanisms(&edit.access).contains(&mechanism) {
             return Ok(None);
         }
         let prepared = match password.len() {

@@ -38,7 +38,7 @@ pub(super) struct Failure {
 /// The kinds of [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// The peer is down or sealed, or runs an earlier version.
+    /// The peer is down or sealed.
     Silence,
     /// One of the two can't reach KMS.
     Outage,

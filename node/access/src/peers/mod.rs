@@ -94,7 +94,7 @@ impl Follower {
     }
 }
 
-/// Whether its list of peers is the replica set's. That of a new member may lack one that runs an earlier version.
+/// Whether the member's list of peers is the replica set's. The list of a new member may lack a peer that is not verified yet.
 fn is_member(member: &Member) -> bool {
     let stored = member.log().and_then(|log| log.known_membership());
     stored.is_some_and(|stored| stored.membership().get_node(&member.identity().member_id.0).is_some())

@@ -10,7 +10,6 @@ use coffer_proto::v1::{
     BackupInfo, DeleteBackupsRequest, DeleteBackupsResponse, ObjectLock, RestorableRange,
 };
 use coffer_replica::{Deadline, Serving};
-use coffer_storage::Feature;
 use tokio::time::timeout;
 
 use super::settings::invalid;
@@ -49,11 +48,6 @@ pub async fn delete(
     let serving = leading(backups)?;
     let target = request.target.filter(|target| *target != Target::Unencrypted(false));
     let target = target.ok_or_else(|| invalid("name a backup, a chain, or all that are not encrypted"))?;
-    if !serving.features().has(Feature::BackupDeletion) {
-        return Err(refuse(
-            "a member of this replica set runs an older version that can't delete backups: upgrade all members first",
-        ));
-    }
     let (order, ids) = loop {
         if let Some(entered) = plan_and_enter(backups, &serving, target, deadline).await? {
             break entered;

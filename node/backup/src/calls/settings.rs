@@ -13,7 +13,6 @@ use coffer_proto::v1::{
     StartBackupRequest,
 };
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
-use coffer_storage::Feature;
 use futures::future::join_all;
 
 use super::status::{public_job, require_running, status};
@@ -49,11 +48,6 @@ pub async fn set(
     deadline: &Deadline,
 ) -> Result<SetBackupsResponse> {
     let serving = leading(backups)?;
-    if !serving.features().has(Feature::Backups) {
-        return Err(refuse(
-            "a member of this replica set runs an older version without backups: upgrade all members first",
-        ));
-    }
     let _turn = take_turn(backups, deadline).await?;
     let before = record::latest(&serving).await?;
     let changed = policy(&before).with(request.policy).check().map_err(invalid)?;
@@ -155,7 +149,7 @@ fn lock_warning(before: &BackupRecord, store: &BackupStore) -> Option<String> {
 }
 
 /// Normalizes the URL of `store`, and fills in a missing Region for a bucket in S3. Refuses a directory inside this
-/// member's data directory, and a kind of store that an older member could not use as the leader.
+/// member's data directory.
 fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Result<BackupStore> {
     let location = Location::parse(&store.url)?;
     store.url = location.to_string();
@@ -169,11 +163,6 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
                 .is_ok_and(|own| path.starts_with(own)) =>
         {
             return Err(invalid("the backup store must be outside of the members' data directories"));
-        }
-        Location::Google(..) | Location::Azure(..) if !serving.features().has(Feature::CloudStores) => {
-            return Err(refuse(
-                "stores in Google and Azure need release 0.4.0 to be in force: upgrade all members first",
-            ));
         }
         Location::S3(..) | Location::Google(..) | Location::Azure(..) | Location::Directory(_) => {}
     }

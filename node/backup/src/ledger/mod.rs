@@ -17,7 +17,7 @@ use coffer_proto::v1::{Attestation, BackupStore};
 use coffer_replica::system_records::{self, Expect};
 use coffer_replica::{Deadline, Member, Refusal, ServiceError, Serving, linearize};
 use coffer_storage::raft::wire;
-use coffer_storage::{Engine, Feature, Restoration, StorageError, SystemKind};
+use coffer_storage::{Engine, Restoration, StorageError, SystemKind};
 use prost::Message;
 
 pub use self::kept_copies::recoverable_until_ms;
@@ -110,7 +110,7 @@ pub async fn try_noting_departures(member: &Member, serving: &Serving) {
 async fn store_unsaved(serving: &Serving, read: impl Fn() -> Result<Ledger>) -> Result<Ledger> {
     loop {
         let ledger = read()?;
-        if ledger.unsaved().next().is_none() || !is_kept(serving) {
+        if ledger.unsaved().next().is_none() {
             return Ok(ledger);
         }
         // A new leader may not have applied the last changes of the ledger yet.
@@ -149,7 +149,7 @@ pub(crate) async fn note_leaving_store(
 }
 
 async fn note_leaving(serving: &Serving, ledger: &Ledger, place_id: &str) -> Result<()> {
-    match ledger.place(place_id).filter(|place| is_in_use(place) && is_kept(serving)) {
+    match ledger.place(place_id).filter(|place| is_in_use(place)) {
         Some(place) => put(serving, ledger, place).await,
         None => Ok(()),
     }
@@ -167,20 +167,17 @@ pub(crate) async fn read_store_settings(
     store: Store,
 ) -> Result<String> {
     let settings = blocking(move || Ok(store.deletion_settings()?)).await?;
-    if is_kept(serving) {
-        // A new leader may not have applied the last changes of the ledger yet.
-        linearize(&serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
-        loop {
-            let ledger = read(backups, serving)?;
-            let Some(place) = ledger.place(place_id) else { break };
-            let next_index = serving.engine.databases().published_index() + 1;
-            let Some(changed) =
-                ledger.changed_by_settings(place, &settings, next_index, serving.now_ms()).pop()
-            else {
-                break;
-            };
-            put(serving, &ledger, &changed).await?;
-        }
+    // A new leader may not have applied the last changes of the ledger yet.
+    linearize(&serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
+    loop {
+        let ledger = read(backups, serving)?;
+        let Some(place) = ledger.place(place_id) else { break };
+        let next_index = serving.engine.databases().published_index() + 1;
+        let Some(changed) = ledger.changed_by_settings(place, &settings, next_index, serving.now_ms()).pop()
+        else {
+            break;
+        };
+        put(serving, &ledger, &changed).await?;
     }
     Ok(record::short(&settings.unreadable.join("; ")))
 }
@@ -240,11 +237,6 @@ pub async fn attest(
     let attested = PlaceRecord { attestation: Some(attestation), ..place.clone() };
     put(serving, &ledger, &attested).await?;
     Ok(attested)
-}
-
-/// Whether all members accept the ledger's kind of system record. Release 0.3.0 does, and ignores the records.
-fn is_kept(serving: &Serving) -> bool {
-    serving.features().has(Feature::TenantLifecycle)
 }
 
 /// Stores `place`, unless its record has changed since `ledger` was read. A full ledger first drops its oldest attested place.

@@ -24,8 +24,7 @@ use coffer_proto::internal::v1::{TenantRecord, TenantRestoreJob};
 use coffer_proto::message;
 use coffer_proto::v1::restore_target::Target as Chosen;
 use coffer_proto::v1::{RestoreTarget, RestoreTenantRequest, TenantRestore};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 
 pub use self::saved_state::{SavedState, back_up_present_state, has_backups, restorable_until_ms};
 pub(crate) use self::work::start;
@@ -46,7 +45,6 @@ pub async fn order(
 ) -> Result<TenantRestore> {
     let serving = leading(backups)?;
     let (tenant, _) = store::find(&serving, &request.name, deadline).await?;
-    require(serving.features(), Feature::TenantLifecycle).map_err(ServiceError::from)?;
     require_encryption(&serving)?;
     require_store(&record::read(&serving.engine)?)?;
     check_state(&tenant, serving.now_ms())?;

@@ -5,8 +5,8 @@ use coffer_keys::tenants::store::is_gone;
 use coffer_proto::internal::v1::{BackupRecord, DetachedCustomData, JobRecord, TenantRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_storage::{
-    ADMIN, Feature, Features, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError,
-    detach_stored_custom_data, detach_stored_wrap,
+    ADMIN, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError, detach_stored_custom_data,
+    detach_stored_wrap,
 };
 
 use super::pace::{Pace, in_background};
@@ -40,9 +40,8 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         time_ms,
         whole_index: last.index,
         whole_ms: time_ms,
-        // The data has no feature beyond the version in force. That version comes from the log, because a follower may never have heard
-        // of the other followers' releases.
-        feature: pace.serving.reported_features().version(),
+        // The data has no feature beyond the version in force.
+        feature: pace.serving.features().version(),
         kept_until_ms: job.kept_until_ms,
         on_demand: job.on_demand,
         description: job.description.clone(),
@@ -57,16 +56,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
             let chain = chain.with_retries(pace.retries(Some(view.clone())));
             let open = open_chains(&record).find(|(chain, open)| chain.id == job.chain && open.backups > 0);
             let previous = open.map(|(_, open)| Manifest::read(&chain, open.last_backup)).transpose()?;
-            let is_upgraded = pace.serving.engine.system().recorded_features().is_some_and(|recorded| {
-                recorded.min(Features::of(head.feature)).has(Feature::DetachedCustomData)
-            });
-            let wraps = DetachedWraps {
-                chain: &chain,
-                takes_all: pace.serving.reported_features().has(Feature::TenantLifecycle)
-                    || record.chains.iter().any(|chain| chain.id == job.chain && chain.has_detached_wraps),
-                taken: Vec::new(),
-                custom_data: is_upgraded.then(Vec::new),
-            };
+            let wraps = DetachedWraps { chain: &chain, taken: Vec::new(), custom_data: Vec::new() };
             match write(&mut pace, &view, SnapshotWriter::new(chain.clone(), job.id, previous), head, wraps) {
                 Ok(()) | Err(BackupError::Archive(ArchiveError::Exists(_))) => {}
                 Err(error) => return Err(error),
@@ -81,28 +71,21 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
 /// The wraps of tenants' keys, which a backup leaves out of its admin database, so that they can be destroyed later.
 struct DetachedWraps<'a> {
     chain: &'a Chain,
-    /// Whether all wraps are left out of the backup. If false, a member of release 0.2.0 may have to read the
-    /// backup, so the records that such a member has written keep their wraps.
-    takes_all: bool,
     /// The records whose wraps were left out, each with its wrap and its revision.
     taken: Vec<(TenantRecord, u64)>,
     /// The users' `customData`, which is stored in separate objects so that an erasure can destroy the data
-    /// later. `None` while release 0.3.0 may have to read the backup.
-    custom_data: Option<Vec<DetachedCustomData>>,
+    /// later.
+    custom_data: Vec<DetachedCustomData>,
 }
 
 impl DetachedWraps<'_> {
     /// Takes the wrap out of a value of the admin database. Returns the rest of the value; `None` if the value is stored unchanged.
     fn take(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
-        if let Some(taken) = &mut self.custom_data
-            && let Some((rest, detached)) = detach_stored_custom_data(key, value)
-        {
-            taken.push(detached);
+        if let Some((rest, detached)) = detach_stored_custom_data(key, value) {
+            self.custom_data.push(detached);
             return Some(rest);
         }
-        let found = detach_stored_wrap(key, value);
-        let (rest, tenant, revision) =
-            found.filter(|(_, tenant, _)| self.takes_all || tenant.is_wrap_detached)?;
+        let (rest, tenant, revision) = detach_stored_wrap(key, value)?;
         // A removed tenant has no data in this backup.
         self.taken.extend((!is_gone(&tenant)).then_some((tenant, revision)));
         Some(rest)
@@ -110,7 +93,7 @@ impl DetachedWraps<'_> {
 
     /// Stores the detached wraps and `customData` that the chain lacks, as separate objects.
     fn store(self, pace: &mut Pace) -> Result<()> {
-        self.chain.complete_custom_data(self.custom_data.unwrap_or_default())?;
+        self.chain.complete_custom_data(self.custom_data)?;
         if self.taken.is_empty() {
             return Ok(());
         }

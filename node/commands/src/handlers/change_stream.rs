@@ -10,9 +10,8 @@ use coffer_document::ErrorCode;
 use coffer_document::{
     DocumentError, RESERVED_DATABASES, Variables, validate_database_name, validate_namespace,
 };
-use coffer_replica::{Refusal, ServiceError, refuse_unless_leader, require};
+use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::AggregateQuery;
-use coffer_storage::Feature;
 use coffer_storage::streams::{
     ChangeStream, FullDocument, Image, Shape, Start, StreamRequest, Watched, history_lost,
 };
@@ -53,11 +52,6 @@ pub async fn run(
         .into());
     }
     let request = read(call, query)?;
-    let serving = call.context.serving()?;
-    // Only a leader hears from all. Elsewhere the stream ends with the first write that records nothing.
-    if refuse_unless_leader(&serving.raft).is_ok() {
-        require(serving.reported_features(), Feature::Streams)?;
-    }
     first
         .of_tail(call, namespace, true, move |serving, visible| {
             if !serving.engine.system().retention().map_err(failed)?.records() {

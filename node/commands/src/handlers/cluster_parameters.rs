@@ -5,8 +5,7 @@ use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 use coffer_replica::system_records::{Expect, put};
-use coffer_replica::{Refusal, ServiceError, Serving, refuse_unless_leader, require};
-use coffer_storage::Feature;
+use coffer_replica::{Refusal, ServiceError, Serving, refuse_unless_leader};
 use coffer_storage::SystemKind;
 use coffer_storage::streams::{RETENTION_PARAMETER, Retention};
 use coffer_storage::transaction::Isolation;
@@ -30,11 +29,9 @@ pub async fn set(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let given = arguments.decoded("setClusterParameter")?.unwrap_or_default();
     arguments.finish()?;
     let only = |name: &str| given.get_document(name).ok().filter(|_| given.len() == 1);
-    let (name, feature, value) = match NAMES.map(only) {
-        [Some(retention), _] => {
-            (RETENTION_PARAMETER, Feature::Streams, read_retention(retention)?.to_record())
-        }
-        [_, Some(isolation)] => (ISOLATION_PARAMETER, Feature::Transactions, read_level(isolation)?.into()),
+    let (name, value) = match NAMES.map(only) {
+        [Some(retention), _] => (RETENTION_PARAMETER, read_retention(retention)?.to_record()),
+        [_, Some(isolation)] => (ISOLATION_PARAMETER, read_level(isolation)?.into()),
         _ => {
             return Err(Refusal::argument(format!(
                 "expected one parameter with an object: {}",
@@ -45,7 +42,6 @@ pub async fn set(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     };
     let serving = call.context.serving()?;
     refuse_unless_leader(&serving.raft)?;
-    require(serving.features(), feature)?;
     let kind = SystemKind::Parameter.number();
     let index = put(&serving.raft, kind, name, Expect::Anything, value, call.deadline.left()).await?;
     Reply::new(doc! {}, index)

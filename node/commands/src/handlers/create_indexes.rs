@@ -99,7 +99,7 @@ fn parse(specification: &[u8]) -> Result<IndexSpec, DocumentError> {
 }
 
 /// Rejects an index that exists and only differs in being hidden. Members treat the two as equal when they apply the
-/// command, as older versions do, so the leader must distinguish them.
+/// command, so the leader must distinguish them.
 fn refuse_other_options(
     write: &Write,
     database: &str,

@@ -15,7 +15,10 @@ use coffer_replica::{Refusal, ServiceError, check};
 
 use super::{Namespace, OutputRows};
 use crate::reply::collation_bytes;
-use crate::write::{AT_ONCE, IdSource, InsertBatch, Write, run_update, stages_to_bytes};
+use crate::write::{IdSource, InsertBatch, Write, run_update, stages_to_bytes};
+
+/// How many rows are merged together: enough to share the syncs of the log.
+const AT_ONCE: usize = 64;
 
 /// Merges the rows into the target.
 pub(super) async fn run(
@@ -134,7 +137,7 @@ async fn update_all(
     actions: Vec<UpdateDocuments>,
 ) -> Result<Vec<CommandResult>, ServiceError> {
     if stage.on == ["_id"] {
-        let results = write.put_all(actions.into_iter().map(Action::Update).collect(), false).await?;
+        let results = write.put_all(actions.into_iter().map(Action::Update).collect()).await?;
         return results.into_iter().map(check).collect();
     }
     let mut results = Vec::with_capacity(actions.len());

@@ -24,10 +24,9 @@ use coffer_document::ErrorCode;
 use coffer_memory::Budget;
 use coffer_replica::jobs::{Job, Next};
 use coffer_replica::{
-    Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Serving, blocking, require,
-    term_that_has_begun, wait_applied,
+    Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Serving, blocking, term_that_has_begun,
+    wait_applied,
 };
-use coffer_storage::Feature;
 use coffer_storage::ReadSnapshot;
 use coffer_storage::transaction::{Isolation, Transaction};
 use sha2::{Digest, Sha256};
@@ -135,7 +134,6 @@ impl Transactions {
         deadline: &Deadline,
     ) -> Result<Statement, ServiceError> {
         let (serving, term) = leading(services, deadline).await?;
-        require(serving.features(), Feature::Transactions)?;
         let published = serving.engine.databases().published_index();
         if start.after.index(published) > published {
             let deadline = deadline.within(services.member.limits().default_deadline);

@@ -2,8 +2,7 @@
 //!
 //! Invariants:
 //! - The result lists the outcome of each statement; a rejected statement changes nothing, and ends an ordered batch.
-//! - Updates and deletions that end within their first window share entries. Until all members know effects, only those
-//!   of a single document by its `_id` are pipelined. Either way, each is a part of its own.
+//! - Updates and deletions that end within their first window share entries. Each is a part of its own.
 //! - A retry proposes the same parts in the same order. So if a later statement creates the database, it is created
 //!   before the first one, which would otherwise find it only in the retry. If no statement creates it, it is looked up
 //!   once for all. Parts are numbered per database.
@@ -15,13 +14,12 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
-use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, UpdateDocuments};
 use coffer_proto::wire::MAX_COMMAND_BYTES;
-use coffer_replica::{Refusal, ServiceError, check, database_is_gone};
-use coffer_storage::Features;
+use coffer_replica::{Refusal, ServiceError, check};
 use coffer_storage::{check_delete, check_update, check_update_and_insert};
 
 use super::update::partly;
@@ -55,9 +53,6 @@ pub struct Outcome {
     /// What it has done, or why not.
     pub result: Result<Done, Refusal>,
 }
-
-/// Statements that are proposed without waiting for each other, at most: enough to share the syncs of the log.
-pub const AT_ONCE: usize = 64;
 
 /// Statements that are offered to share entries, at most: several entries' worth.
 const MOST_SHARED: usize = 512;
@@ -93,25 +88,6 @@ impl Statement {
     }
 }
 
-/// Whether a command ends in one entry whatever the data: it is for the one document with an `_id`.
-fn is_by_id(action: &Action) -> bool {
-    let (multi, hint, sort, collation, filter) = match action {
-        Action::Update(action) => {
-            (action.multi, &action.hint, &action.sort, &action.collation, &action.filter)
-        }
-        Action::Delete(action) => {
-            (action.multi, &action.hint, &action.sort, &action.collation, &action.filter)
-        }
-        _ => return false,
-    };
-    let points = || decode_document(filter).and_then(|filter| Filter::parse(&filter)).ok()?.id_range().points;
-    !multi
-        && hint.is_none()
-        && sort.is_empty()
-        && collation.is_empty()
-        && points().is_some_and(|ids| ids.len() == 1)
-}
-
 /// Runs `count` statements on `database`, which `statement` creates one at a time, so that a batch isn't stored twice.
 /// Returns the results of those that ran, and the log index of the last change.
 ///
@@ -141,7 +117,6 @@ pub async fn run_in_databases(
     bypass_validation: bool,
     statement: impl Fn(usize) -> Result<Statement, Refusal>,
 ) -> Result<(Vec<Outcome>, u64), ServiceError> {
-    check_supported(write, count, &statement)?;
     let mut targets: Vec<Target<'_>> = databases
         .iter()
         .map(|name| Target { name, is_one_of_many: count > 1, is_there: true, next_part: 0, barrier: None })
@@ -289,23 +264,6 @@ impl Target<'_> {
     }
 }
 
-/// Refuses the whole batch if an older member doesn't support one of its statements. Skipping that statement would
-/// shift the parts of a retry after the upgrade.
-fn check_supported(
-    write: &Write,
-    count: usize,
-    statement: &impl Fn(usize) -> Result<Statement, Refusal>,
-) -> Result<(), Refusal> {
-    if write.serving().features() == Features::OWN {
-        return Ok(());
-    }
-    (0..count).try_for_each(|index| match statement(index)? {
-        Statement::Insert(..) => Ok(()),
-        Statement::Update(action) => write.commands.check_supported(&Action::Update(*action)),
-        Statement::Delete(action) => write.commands.check_supported(&Action::Delete(*action)),
-    })
-}
-
 /// Runs consecutive statements of one database, until one meets a barrier. Raises `applied_index` to that of the last change.
 async fn run_range(
     write: &mut Write,
@@ -390,16 +348,13 @@ async fn run_together(
     outcomes: &mut Vec<Outcome>,
     applied_index: &mut u64,
 ) -> Result<(), ServiceError> {
-    let shares = write.commands.can_share_entries();
-    if rest.len() < 2 || write.is_in_transaction() || (!shares && ordered && !write.commands.can_be_retried())
-    {
+    if rest.len() < 2 || write.is_in_transaction() {
         return Ok(());
     }
     let first = rest.start;
     let mut actions = Vec::new();
-    for index in rest.take(if shares { MOST_SHARED } else { AT_ONCE }) {
-        let action = statement(index)?.into_action(check_of(write, !ordered));
-        match action.filter(|action| shares || is_by_id(action)) {
+    for index in rest {
+        match statement(index)?.into_action(check_of(write, !ordered)) {
             Some(action) => actions.push(action),
             None => break,
         }
@@ -418,19 +373,11 @@ async fn run_together(
             _ => {}
         }
     }
-    let results = match shares {
-        true => write.commands.share_entries(&actions, ordered).await?,
-        false => write.put_all(actions, ordered).await?,
-    };
-    let length = results.len();
+    let results = write.commands.share_entries(&actions, ordered).await?;
     for (place, result) in results.into_iter().enumerate() {
-        if result.not_run || database_is_gone(&result) {
-            write.commands.take_back(length - place);
-            return Ok(());
-        }
         let modified = result.modified;
         let deleted = result.deleted;
-        let result = check(result).and_then(check_complete).map_err(|error| match statement(first + place) {
+        let result = check(result).map_err(|error| match statement(first + place) {
             Ok(Statement::Update(action)) => {
                 partly(in_collection(error, database, &action.collection), modified, "changed")
             }
@@ -440,16 +387,6 @@ async fn run_together(
         outcomes.push(outcome(first + place, result, applied_index)?);
     }
     Ok(())
-}
-
-/// A default collation can turn the search for one `_id` into a scan, for example if its sort key is too long. An
-/// unfinished scan must not count as "no match".
-fn check_complete(result: CommandResult) -> Result<CommandResult, ServiceError> {
-    if result.resume_after.is_empty() {
-        return Ok(result);
-    }
-    let message = "the search for this _id needs a scan: send the statement as a command of its own";
-    Err(Refusal::new(ErrorCode::QueryPlanKilled, message).into())
 }
 
 /// The statement at `index`, if it inserts into the same collection.

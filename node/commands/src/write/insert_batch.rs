@@ -176,9 +176,14 @@ impl IdSource {
     /// `_id`s that are greater than all that this process has made before, unless its clock goes back. A retry learns
     /// their number from the first try's result.
     pub fn ascending(now_ms: i64) -> Self {
+        Self::numbered(now_ms, Self::next_number())
+    }
+
+    /// Reserves the numbers for the `_id`s of one call, and returns the first, which is never 0.
+    pub fn next_number() -> u64 {
         // Random, as members may lead in the same second. From there, it lasts for 2^45 calls.
         static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(rand::random_range(1..1 << 62)));
-        Self::numbered(now_ms, NEXT.fetch_add(MAX_BATCH_DOCUMENTS as u64, Ordering::Relaxed))
+        NEXT.fetch_add(MAX_BATCH_DOCUMENTS as u64, Ordering::Relaxed)
     }
 
     /// `_id`s of this time, from the number `first` on.

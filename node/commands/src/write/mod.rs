@@ -16,7 +16,6 @@ use coffer_replica::{
     Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
     detached, linearize, refuse_unless_leader,
 };
-use coffer_storage::Feature;
 use coffer_storage::sequencer::Origin;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
@@ -34,7 +33,7 @@ mod insert_batch;
 mod targets;
 mod update;
 
-pub use batch::{AT_ONCE, Done, Outcome, Statement, run as run_batch, run_in_databases};
+pub use batch::{Done, Outcome, Statement, run as run_batch, run_in_databases};
 pub use databases::{DroppedDatabase, run as run_drop_database};
 pub use delete::run as run_delete;
 pub use insert::{Inserted, run as run_insert};
@@ -66,10 +65,11 @@ impl Write {
 
     /// Makes the `_id`s of inserted documents that have none.
     pub fn insert_ids(&self) -> IdSource {
-        self.ids_of(self.ids_ms, self.ids_number)
+        IdSource::numbered(self.ids_ms, self.ids_number)
     }
 
-    /// The `_id`s of a try of this call: see `InsertDocuments::ids_ms` and `ids_number`.
+    /// The `_id`s of an earlier try of this call, from its stored result: see `InsertDocuments::ids_ms` and `ids_number`. A result that
+    /// release 0.1.0 has stored can lack both.
     pub fn ids_of(&self, ids_ms: i64, ids_number: u64) -> IdSource {
         match ids_number {
             0 => IdSource::new(self.token.as_ref(), ids_ms),
@@ -140,24 +140,16 @@ impl Write {
         }
     }
 
-    /// Proposes the next parts of the call, each for one document of one database whose id is known.
+    /// Proposes the next parts of the call, each for one document of one database whose id is known. A part that fails doesn't
+    /// stop the others.
     ///
     /// # Errors
-    /// As [`Proposer::next_parts`]; the error of a single command is in its result.
-    pub async fn put_all(
-        &mut self,
-        actions: Vec<Action>,
-        ordered: bool,
-    ) -> Result<Vec<CommandResult>, ServiceError> {
-        if !self.commands.can_share_entries() {
-            return self.commands.next_parts(actions, ordered).await;
-        }
+    /// As [`Proposer::next_part`]; the error of a single command is in its result.
+    pub async fn put_all(&mut self, actions: Vec<Action>) -> Result<Vec<CommandResult>, ServiceError> {
         // Not pipelined: a part that waits for a transaction would be overtaken.
         let mut results: Vec<CommandResult> = Vec::with_capacity(actions.len());
-        while let Some(next) = actions.get(results.len())
-            && !(ordered && results.last().is_some_and(|last| last.error.is_some()))
-        {
-            match self.commands.share_entries(&actions[results.len()..], ordered).await? {
+        while let Some(next) = actions.get(results.len()) {
+            match self.commands.share_entries(&actions[results.len()..], false).await? {
                 shared if shared.is_empty() => results.push(self.next_part(next.clone()).await?),
                 shared => results.extend(shared),
             }
@@ -222,13 +214,8 @@ where
     let is_plain = transaction.is_none();
     let place = context.writes.enter_for(consumer, bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone(), place);
-    // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
-    let features = serving.features();
-    let ids_ms = if features.has(Feature::TimedIds) { commands.now_ms() } else { 0 };
-    let ids_number = match IdSource::ascending(ids_ms) {
-        IdSource::Repeatable { first, .. } if features.has(Feature::InsertionOrder) => first,
-        _ => 0,
-    };
+    let ids_ms = commands.now_ms();
+    let ids_number = IdSource::next_number();
     let new_databases = context.new_databases.clone();
     let begun = commands.begun();
     // Boxed, as it would be copied once more for its task.
@@ -333,8 +320,8 @@ impl Write {
         self.wake(name).await.map(|()| id)
     }
 
-    /// Members apply the command regardless of other names, as older versions do, so the leader must check: one
-    /// creation at a time, after applying all earlier entries, and within the same term.
+    /// Members apply the command regardless of other names, so the leader must check: one creation at a time, after applying all
+    /// earlier entries, and within the same term.
     async fn propose_database(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
         self.commands.refuse_dropped()?;
         let turn = timeout_at(self.deadline.at(), self.new_databases.clone().lock_owned());

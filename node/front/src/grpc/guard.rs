@@ -248,12 +248,6 @@ async fn identify(access: &Arc<Access>, request: &mut Parts) -> Result<Identifie
         request.extensions.insert(peer);
         return Ok(Identified::Peer);
     }
-    // A leader of release 0.2.0 or earlier compares the members' data by this call.
-    if call == "Admin/StateHash" && remote.member().is_some() {
-        return access
-            .authorize_peer(&remote.identity(), call, Right::UnsealedPeer, remote.member())
-            .map(|()| Identified::Peer);
-    }
     // Other schemes than `Basic` belong to proxies.
     let header =
         request.headers.remove(AUTHORIZATION).filter(|header| header.as_bytes().starts_with(b"Basic "));

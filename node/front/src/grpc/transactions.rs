@@ -13,7 +13,6 @@ use coffer_proto::v1;
 use coffer_proto::v1::transactions_server::Transactions;
 use coffer_proto::wire::TRANSACTION_METADATA;
 use coffer_replica::{Boxed, Deadline, Refusal, RetryToken, ServiceError, Weight};
-use coffer_storage::Feature;
 use coffer_storage::transaction::Isolation;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
@@ -218,10 +217,8 @@ async fn begin(
         .ok_or_else(|| Refusal::argument("a transaction needs a session"))?;
     let id = of_user(who, &named);
     let start = Start { isolation, session: *named.session(), ..Start::default() };
-    // A leader of an earlier release could not read the nonce in a retried commit.
-    let has_nonce = context.serving()?.features().has(Feature::ForwardedCalls);
     let response = |nonce: Option<u64>| {
-        let id = TransactionId { token: named.clone(), nonce: nonce.filter(|_| has_nonce) };
+        let id = TransactionId { token: named.clone(), nonce };
         v1::BeginResponse { transaction: id.to_string() }
     };
     match context.transactions.start(context, &id, Client::in_transaction(who, &id), start, &deadline).await {

@@ -76,10 +76,8 @@ async fn forward(
             }
             Ok(Reply { bytes: reply.into(), applied_index, documents: 0 })
         }
-        // The leader has an older version.
-        Some(Err(PeerCallError::Refused(status)))
-            if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) =>
-        {
+        // The leader doesn't accept this member as a peer, and so has run nothing.
+        Some(Err(PeerCallError::Refused(status))) if status.code() == Code::PermissionDenied => {
             Err(ServiceError::NotLeader(hint))
         }
         Some(Err(_)) | None => Err(ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))),

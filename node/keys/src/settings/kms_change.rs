@@ -17,7 +17,6 @@ use coffer_replica::system_records::PutError;
 use coffer_replica::{
     Deadline, LeaderHint, PeerCall, PeerCallError, ServiceError, Serving, Uncertainty, linearize,
 };
-use coffer_storage::Feature;
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -96,26 +95,6 @@ pub async fn change(
         }
     };
     let record = next.to_record();
-    let needs = [
-        (
-            Feature::PrivateNetworks,
-            record.require_private_network && !current.require_private_network,
-            "would ignore require_private_network",
-        ),
-        (
-            Feature::KeyServices,
-            next.cmk().as_arn().is_none() && record.cmk_arn != current.cmk_arn,
-            "knows only keys in AWS",
-        ),
-        (Feature::KeyServices, record.standby_key != current.standby_key, "knows no standby keys"),
-    ];
-    if let Some((.., flaw)) =
-        needs.iter().find(|(feature, is_needed, _)| *is_needed && !serving.features().has(*feature))
-    {
-        let problem = format!("a member runs an older version that {flaw}: upgrade all members first");
-        answer.findings = into_public(vec![Finding::error(codes::BAD_VALUE, problem)]);
-        return Ok(answer);
-    }
     let is_test = match request.change {
         None => true,
         Some(Edit::Access(_)) => request.validate_only,

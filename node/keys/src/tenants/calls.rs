@@ -11,8 +11,7 @@ use coffer_proto::v1::{
     TestTenantKeyRequest, TestTenantKeyResponse,
 };
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving, require};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving};
 use futures::future::join_all;
 use prost::Message;
 use tokio::time::{Instant, sleep, timeout};
@@ -65,9 +64,6 @@ pub async fn set_key(
     } else if old.key.is_empty() {
         return Err(no_key().into());
     }
-    if new.key == MANAGED_KEY {
-        require(serving.features(), Feature::TenantLifecycle)?;
-    }
     let is_moved = new.key != old.key;
     let has_new_key = is_moved || new.login != old.login;
     if has_new_key {
@@ -104,7 +100,7 @@ pub async fn set_key(
             (is_moved && !was_managed)
                 .then_some(FormerTenantKey { key: old.key, replaced_ms: serving.now_ms() }),
         );
-        if is_moved && serving.features().has(Feature::TenantLifecycle) {
+        if is_moved {
             store::begin_cleanup(&mut new, was_managed, serving.now_ms());
         }
     }

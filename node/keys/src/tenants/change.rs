@@ -2,8 +2,7 @@
 
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::ChangeTenantRequest;
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 
 use super::calls::LINK_SETUP_MS;
 use super::leaving_names::{self, Logins};
@@ -41,7 +40,6 @@ pub async fn change(
     let given = &request.database_patterns;
     let patterns = (!given.is_empty()).then(|| check::patterns(given)).transpose()?;
     let (before, _) = store::find(serving, &request.name, deadline).await?;
-    require(serving.features(), Feature::TenantLifecycle)?;
     let (after, _) = leaving_names::edit(logins, serving, &before, |tenant| {
         check::present(tenant)?;
         if let Some(patterns) = patterns.as_ref().filter(|patterns| **patterns != tenant.databases) {

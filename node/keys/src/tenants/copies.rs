@@ -9,7 +9,7 @@
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::{Refusal, ServiceError, Serving};
-use coffer_storage::{Feature, TenantRecords};
+use coffer_storage::TenantRecords;
 
 use super::leaving_names::{self, Logins};
 use super::rule::Rule;
@@ -49,15 +49,13 @@ pub async fn claim_names(
             return Err(Refusal::not_now(why).into());
         }
         tenant.databases = check::patterns(&[tenant.databases.as_slice(), &added].concat())?;
-        if serving.features().has(Feature::PrivateRestores) {
-            tenant.copy_patterns.extend(added);
-        }
+        tenant.copy_patterns.extend(added);
         Ok(())
     };
     store::edit(serving, tenant, claim).await.map(drop)
 }
 
-/// Records whether `databases` are copies of `tenant`. Does nothing while a member runs a release that would lose that field.
+/// Records whether `databases` are copies of `tenant`.
 ///
 /// # Errors
 /// This member doesn't lead, or the tenant would have too many copies.
@@ -67,9 +65,6 @@ pub async fn mark(
     databases: &[DatabaseId],
     are_copies: bool,
 ) -> Result<(), ServiceError> {
-    if !serving.features().has(Feature::PrivateRestores) {
-        return Ok(());
-    }
     let change = |tenant: &mut TenantRecord| {
         tenant.copy_databases.retain(|id| !databases.contains(&DatabaseId(*id)));
         tenant.copy_databases.extend(databases.iter().filter(|_| are_copies).map(|id| id.0));

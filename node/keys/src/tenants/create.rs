@@ -5,8 +5,7 @@ use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::{CreateTenantRequest, Tenant, TenantLogin};
 use coffer_replica::system_records::Expect;
-use coffer_replica::{Deadline, Refusal, RefusalKind, ServiceError, Serving, require};
-use coffer_storage::Feature;
+use coffer_replica::{Deadline, Refusal, RefusalKind, ServiceError, Serving};
 use coffer_storage::raft::wire::FORMAT;
 
 use super::calls::{check_login, put_with_new_key, require_encryption, settled};
@@ -48,11 +47,7 @@ impl NewTenant {
         key: String,
         login: TenantLogin,
     ) -> Result<Self, ServiceError> {
-        check_allowed(
-            keys,
-            serving,
-            if key == MANAGED_KEY { Feature::TenantLifecycle } else { Feature::Tenants },
-        )?;
+        check_allowed(keys, serving)?;
         let mut tenant = TenantRecord {
             format: FORMAT,
             id: u64::from_be_bytes(random()?).max(1),
@@ -195,9 +190,8 @@ pub fn check_spelling(serving: &Serving, database: &str) -> Result<(), ServiceEr
     Err(Refusal::new(ErrorCode::DatabaseDifferCase, why).into())
 }
 
-/// Checks that this replica set can have new tenants that need `feature`.
-pub(super) fn check_allowed(keys: &Keys, serving: &Serving, feature: Feature) -> Result<(), ServiceError> {
-    require(serving.features(), feature)?;
+/// Checks that this replica set can have new tenants.
+pub(super) fn check_allowed(keys: &Keys, serving: &Serving) -> Result<(), ServiceError> {
     if !keys.access.config().tenants {
         let why =
             "the leader's configuration allows no new tenants: set encryption.tenants = true on every member";

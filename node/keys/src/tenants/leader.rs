@@ -11,7 +11,6 @@ use coffer_proto::v1::TenantState;
 use coffer_replica::jobs::{Failures, Job, Jobs, Next, Step};
 use coffer_replica::system_records::Expect;
 use coffer_replica::{PausePoint, ServiceError, Serving, propose_system};
-use coffer_storage::Feature;
 use coffer_verdict::Policy;
 use tokio::task::spawn_blocking;
 
@@ -66,7 +65,6 @@ fn lacks_conversion_secret(serving: &Serving, tenant: &TenantRecord) -> bool {
     tenant.converted_ms != 0
         && !tenant.had_conversion_secret
         && !tenant.is_removed
-        && serving.features().has(Feature::TenantLifecycle)
         && serving.engine.tenants().status(TenantId(tenant.id)).key_version.is_some()
 }
 
@@ -97,9 +95,8 @@ async fn prepare_conversion(serving: &Serving, tenant: &TenantRecord) -> Result<
 
 fn is_prepared(serving: &Serving, tenant: &TenantRecord) -> bool {
     let mut unconverted = serving.engine.tenants().unconverted(tenant).into_iter();
-    !serving.features().has(Feature::TenantLifecycle)
-        || (tenant.conversion_secret.as_ref().is_some_and(|secret| secret.last_chain.is_none())
-            && unconverted.all(|(_, id)| tenant.converted_databases.contains(&id.0)))
+    tenant.conversion_secret.as_ref().is_some_and(|secret| secret.last_chain.is_none())
+        && unconverted.all(|(_, id)| tenant.converted_databases.contains(&id.0))
 }
 
 async fn advance_conversion(

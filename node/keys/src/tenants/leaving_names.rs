@@ -8,7 +8,7 @@
 
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError, Serving};
-use coffer_storage::{Feature, TenantRecords};
+use coffer_storage::TenantRecords;
 use tokio::sync::MutexGuard;
 
 use super::report::no_tenant;
@@ -38,9 +38,7 @@ pub(super) async fn edit(
     let before = stored.ok_or_else(no_tenant)?.0.clone();
     let mut planned = before.clone();
     change(&mut planned)?;
-    // Roles on a whole tenant exist only with this feature.
-    let needs_revocation = serving.features().has(Feature::TenantLifecycle)
-        && loses_pattern(&before.databases, &planned.databases);
+    let needs_revocation = loses_pattern(&before.databases, &planned.databases);
     if needs_revocation {
         check_patterns(serving, &records, &planned)?;
     }

@@ -5,7 +5,7 @@ use coffer_proto::v1::TenantRule;
 use coffer_replica::system_records::{self, Expect};
 use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::raft::wire::FORMAT;
-use coffer_storage::{Feature, SystemKind, TenantRecords};
+use coffer_storage::{SystemKind, TenantRecords};
 use prost::Message;
 
 use super::create::{check_allowed, random};
@@ -60,7 +60,7 @@ pub async fn set_rule(
     store::latest(serving, deadline).await?;
     if !request.rule.is_empty() {
         Rule::parse(&request.rule)?;
-        check_allowed(keys, serving, Feature::TenantLifecycle)?;
+        check_allowed(keys, serving)?;
     }
     let (policy, expect) = read(serving)?;
     if policy.rule != request.rule {
@@ -75,7 +75,7 @@ pub async fn set_rule(
     Ok(request)
 }
 
-/// Makes the key for receipts unless it exists. All members must know [`Feature::TenantLifecycle`].
+/// Makes the key for receipts unless it exists.
 ///
 /// # Errors
 /// This member doesn't lead.

@@ -11,7 +11,7 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DropDatabase, TenantRecord};
 use coffer_proto::v1::{RemoveTenantRequest, RemoveTenantResponse};
 use coffer_replica::{Deadline, PausePoint, Refusal, ServiceError, Serving, propose_system};
-use coffer_storage::{Feature, TenantRecords};
+use coffer_storage::TenantRecords;
 use tokio::time::Instant;
 
 use super::calls::find_listed;
@@ -48,15 +48,11 @@ pub async fn remove(
         false => (tenant, Vec::new()),
     };
     let refused_until_ms = if tenant.kept_until_ms > serving.now_ms() { tenant.kept_until_ms } else { 0 };
-    if serving.features().has(Feature::TenantLifecycle) {
-        leaving_names::edit(logins, serving, &tenant, |tenant| {
-            mark_removed(serving, tenant);
-            Ok(())
-        })
-        .await?;
-    } else {
-        remove_compatibly(serving, tenant.clone(), refused_until_ms, deadline).await?;
-    }
+    leaving_names::edit(logins, serving, &tenant, |tenant| {
+        mark_removed(serving, tenant);
+        Ok(())
+    })
+    .await?;
     store::audit(keys, &tenant.name, format!("removed, with {} databases", dropped_databases.len()));
     Ok(RemoveTenantResponse { dropped_databases, refused_until_ms })
 }
@@ -110,22 +106,20 @@ pub async fn drop_databases(
     tenant: &TenantRecord,
 ) -> Result<(TenantRecord, Vec<String>), ServiceError> {
     let tenants = serving.engine.tenants();
-    let (mut tenant, even_if_locked) = begin_removal(serving, tenant).await?;
+    let (tenant, even_if_locked) = begin_removal(serving, tenant).await?;
     // An erasure also covers the tenant's databases that are not yet converted to the tenant's key.
     let is_being_erased = store::has_erasure_begun(&tenant);
     let plain =
         if is_being_erased && tenant.removed_ms == 0 { tenants.unconverted(&tenant) } else { Vec::new() };
-    if serving.features().has(Feature::TenantLifecycle) {
-        let converted = Vec::from_iter(
-            tenants.converted(TenantId(tenant.id)).into_iter().chain(plain.iter().map(|(_, id)| *id)),
-        );
-        let note = |tenant: &mut TenantRecord| {
-            note_last_state(serving, tenant);
-            note_converted(tenant, &converted);
-            Ok(())
-        };
-        tenant = store::edit(serving, &tenant, note).await?.0;
-    }
+    let converted = Vec::from_iter(
+        tenants.converted(TenantId(tenant.id)).into_iter().chain(plain.iter().map(|(_, id)| *id)),
+    );
+    let note = |tenant: &mut TenantRecord| {
+        note_last_state(serving, tenant);
+        note_converted(tenant, &converted);
+        Ok(())
+    };
+    let (tenant, _) = store::edit(serving, &tenant, note).await?;
     let mut dropped = Vec::new();
     for (name, id) in store::databases(serving, &tenant).into_iter().chain(plain) {
         let drop = DropDatabase {
@@ -183,33 +177,4 @@ pub(super) fn forget_unconverted(serving: &Serving, tenant: &mut TenantRecord) {
         databases.name(DatabaseId(*id)).is_none_or(is_claimed)
     });
     tenant.converted_databases = converted;
-}
-
-/// Removes a tenant while some member runs release 0.2.0, which recognizes a removed tenant only by the missing key.
-async fn remove_compatibly(
-    serving: &Serving,
-    tenant: TenantRecord,
-    refused_until_ms: i64,
-    deadline: &Deadline,
-) -> Result<(), ServiceError> {
-    if refused_until_ms == 0 {
-        let (_, revision) = store::find(serving, &tenant.name, deadline).await?;
-        return store::delete(serving, &tenant.name, revision).await;
-    }
-    let strip = |tenant: &mut TenantRecord| {
-        let TenantRecord { format, id, name, databases, created_ms, kept_until_ms, .. } =
-            std::mem::take(tenant);
-        *tenant = TenantRecord {
-            format,
-            id,
-            name,
-            databases,
-            created_ms,
-            kept_until_ms,
-            is_removed: true,
-            ..Default::default()
-        };
-        Ok(())
-    };
-    store::edit(serving, &tenant, strip).await.map(drop)
 }

@@ -10,7 +10,7 @@ use coffer_proto::message;
 use coffer_proto::v1::TenantCleanup;
 use coffer_replica::system_records::{self, Expect, PutError};
 use coffer_replica::{Deadline, PausePoint, ServiceError, Serving, linearize, refuse_unless_leader};
-use coffer_storage::{Feature, SystemKind, TenantRecords};
+use coffer_storage::{SystemKind, TenantRecords};
 
 use super::report::no_tenant;
 use crate::Keys;
@@ -67,18 +67,16 @@ async fn send(
     expect: Expect,
 ) -> Result<u64, PutError> {
     let mut tenant = tenant.clone();
-    if serving.features().has(Feature::TenantLifecycle) {
-        let stored = records.named(&tenant.name).map(|(stored, _)| stored);
-        match stored.filter(|stored| stored.id == tenant.id) {
-            Some(stored) => tenant.created_index = stored.created_index,
-            // The record of a removed tenant is only being moved to another name, and keeps its `created_index`.
-            None if tenant.is_removed => {}
-            None => tenant.created_index = serving.engine.databases().published_index(),
-        }
-        tenant.had_attached_wrap |=
-            stored.is_some_and(|old| old.had_attached_wrap || (!old.is_wrap_detached && old.key_version > 0));
-        tenant.is_wrap_detached = true;
+    let stored = records.named(&tenant.name).map(|(stored, _)| stored);
+    match stored.filter(|stored| stored.id == tenant.id) {
+        Some(stored) => tenant.created_index = stored.created_index,
+        // The record of a removed tenant is only being moved to another name, and keeps its `created_index`.
+        None if tenant.is_removed => {}
+        None => tenant.created_index = serving.engine.databases().published_index(),
     }
+    tenant.had_attached_wrap |=
+        stored.is_some_and(|old| old.had_attached_wrap || (!old.is_wrap_detached && old.key_version > 0));
+    tenant.is_wrap_detached = true;
     let revision = serving.put_tenant(&tenant, expect, RAFT_LIMIT).await?;
     serving.reach(PausePoint::TenantRecordStored).await;
     Ok(revision)

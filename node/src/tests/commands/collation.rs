@@ -1,16 +1,10 @@
 //! `collation` in commands, in indexes and as the default of a collection.
 
-use std::time::Duration;
-
 use bson::{Bson, Document, bson, doc};
-use coffer_proto::internal::v1::PeerStamp;
 use coffer_proto::v1::FindRequest;
-use coffer_replica::system_records::{self, Expect};
-use coffer_storage::Features;
-use coffer_storage::SystemKind;
 
 use super::{Commands, ReplicaSet, batch, limits, refusal};
-use crate::tests::{batches, find, until};
+use crate::tests::{batches, find};
 
 /// `command` with a collation that ignores case.
 fn collated(mut command: Document) -> Document {
@@ -147,43 +141,5 @@ async fn listed_collations_can_be_restored_and_survive_out() {
     commands.ok(doc! { "aggregate": "rows", "pipeline": [{ "$out": "copy" }], "cursor": {} }).await;
     assert_eq!(batch(&commands.ok(doc! { "listIndexes": "copy" }).await).0, indexes);
     assert_eq!(commands.ok(doc! { "collStats": "copy" }).await.get("nindexes"), Some(&3.into()));
-    set.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_with_a_collation_are_refused_while_a_member_is_older() {
-    let mut set = ReplicaSet::start().await;
-    let older = set.follower().await.id;
-    set.kill(older);
-    let leader = set.leader().await;
-    let commands = Commands::of(leader);
-    commands.ok(doc! { "insert": "rows", "documents": [{ "s": "a" }] }).await;
-    // As if it had always run the older release.
-    let serving = leader.serving();
-    let record = Features::OWN.record_id().unwrap();
-    until("the version is recorded", || async { serving.engine.system().recorded_features().is_some() })
-        .await;
-    // A job of the leader would write the record again for a member that is downgraded.
-    let jobs = leader.member.runner().serving();
-    jobs.stop();
-    jobs.ended().await;
-    let stamp = PeerStamp { incarnation: u64::MAX, feature: 4, ..PeerStamp::default() };
-    serving.log.peer_memory().note(older, &stamp);
-    assert_eq!(serving.features(), Features::OWN, "what a peer tells doesn't lower the version in force");
-    let kind = SystemKind::Parameter.number();
-    system_records::remove(&serving.raft, kind, &record, Expect::Anything, Duration::from_secs(60))
-        .await
-        .unwrap();
-    drop(serving);
-    let delete = doc! { "q": {}, "limit": 0 };
-    for command in [
-        collated(doc! { "create": "other" }),
-        collated(doc! { "findAndModify": "rows", "remove": true }),
-        doc! { "createIndexes": "rows", "indexes": [collated(doc! { "key": { "s": 1 } })] },
-        doc! { "delete": "rows", "deletes": [delete.clone(), collated(delete)] },
-    ] {
-        assert_eq!(error(&commands, command).await, Some(115));
-    }
-    assert_eq!(affected(&commands, collated(doc! { "count": "rows", "query": { "s": "A" } })).await, 1);
     set.stop().await;
 }

@@ -146,10 +146,10 @@ fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
     status.leader_address = leader.address.unwrap_or_default();
     status.last_log_index = raft.last_index().unwrap_or(status.last_log_index);
     status.committed_index = raft.committed_index().unwrap_or(status.committed_index);
-    serving.reported_features().release().clone_into(&mut status.release_in_force);
+    serving.features().release().clone_into(&mut status.release_in_force);
     let held = serving.log.peer_memory().own_features();
     if held != Features::OWN {
-        status.warnings.push(match serving.reported_features() == Features::OWN {
+        status.warnings.push(match serving.features() == Features::OWN {
             true => "the upgrade is finished: remove cluster.hold_release from this member's configuration"
                 .to_owned(),
             false => format!(

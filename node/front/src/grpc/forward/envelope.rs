@@ -1,6 +1,6 @@
 //! The HTTP/2 headers of a forwarded call: how the follower writes them, and how the leader reads them.
 //!
-//! The path has a prefix, so that a leader of an earlier release can't execute the call as the follower's own.
+//! The path has a prefix, so that the leader can't mistake the call for the follower's own.
 
 use std::sync::Arc;
 use std::time::Duration;

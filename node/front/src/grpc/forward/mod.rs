@@ -23,7 +23,6 @@ use coffer_commands::{Context, SetView, Standing, tenants};
 use coffer_memory::{Consumer, Pool, Portion};
 use coffer_proto::wire::{CLUSTER_ID_METADATA, FORWARD_METADATA, MAX_CLIENT_MESSAGE_BYTES};
 use coffer_replica::{Concern, LeaderHint, Refusal, ServiceError, overloaded};
-use coffer_storage::Feature;
 use http::request::Parts;
 use http::{HeaderMap, Response};
 use http_body_util::Full;
@@ -122,16 +121,10 @@ impl Forwarder {
         Self { links: Links::new(&context), context, room, places, answers }
     }
 
-    /// Whether this member follows, and `call` can need a leader that takes forwarded calls.
+    /// Whether this member follows, and `call` can need the leader.
     pub fn is_needed_for(&self, call: &str) -> bool {
-        let is_in_force = || {
-            self.context
-                .serving()
-                .is_ok_and(|serving| serving.reported_features().has(Feature::ForwardedCalls))
-        };
         self.context.topology.peek(|view| view.standing == Standing::Secondary)
             && served_by(call) != ServedBy::AnyMember
-            && is_in_force()
     }
 
     /// Reads the request of `call`, and has the leader execute the call if only the leader can.
