@@ -11,7 +11,7 @@ memberIds: [1, 2, 3]
 # Whether the member with the lowest id may found a new replica set on an empty volume. After the first start, that would be a
 # second, empty replica set. null: true for `helm install`, and false for `helm upgrade`.
 # Set false after the first start if you use `helm template` or Argo CD, for which every run is an installation.
-# Set true to repair a first installation that never started, and for an image of release 0.3.0, which lacks the option.
+# Set true to repair a first installation that never started.
 mayFound: null
 clusterDomain: cluster.local
 

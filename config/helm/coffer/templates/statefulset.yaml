@@ -40,7 +40,6 @@ spec:
           {{- include "coffer.container" . | nindent 10 }}
           args:
             - --config=/etc/coffer/config/$(POD).toml
-            {{- /* True is the default, and an image of release 0.3.0 refuses the option. */}}
             {{- if eq (include "coffer.mayFound" .) "false" }}
             - --set=cluster.may_found=false
             {{- end }}
