@@ -2,7 +2,8 @@
 //!
 //! Source: "Schema Validation" in MongoDB's manual, with `validationLevel` and `validationAction`.
 
-use std::{borrow::Cow, sync::Arc};
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
 
 use bson::Document;
 use coffer_document::ErrorCode;
@@ -11,8 +12,12 @@ use coffer_proto::internal::v1::{CollectionOptions, ValidationAction, Validation
 
 /// A filter that written documents must match.
 pub struct Validator {
-    /// One for each of [`Rules::ALL`]: constants in a filter are computed when it is parsed.
-    filters: Vec<Filter>,
+    /// The filter under today's rules.
+    current: Filter,
+    /// The filter under each of the older [`Rules`], parsed from `source` when a command of an old log first needs it.
+    /// Parsing computes a filter's constants, so the result depends on the rules.
+    older: Box<[OnceLock<Filter>; Rules::ALL.len() - 1]>,
+    source: Document,
     /// An already invalid document may stay so.
     moderate: bool,
     /// Invalid documents are stored anyway.
@@ -40,17 +45,13 @@ impl Validator {
         if options.validator.is_empty() {
             return Ok(None);
         }
-        let validator = decode_document(&options.validator)?;
-        let parsed = Rules::ALL.map(|rules| read(&validator, rules, collation));
-        // Under rules that refuse it, it is read by the nearest that don't, preferring older ones.
-        let nearest = |own: usize| {
-            let valid = (0..parsed.len()).filter(|other| parsed[*other].is_ok());
-            parsed[valid.min_by_key(|other| own.abs_diff(*other)).unwrap_or(own)].clone()
-        };
-        let filters = (0..parsed.len()).map(nearest).collect::<Result<Vec<_>, _>>()?;
-        let is_off = options.validation_level() == ValidationLevel::Off || filters[0].is_empty();
+        let source = decode_document(&options.validator)?;
+        let current = read_by_nearest(&source, Rules::default(), collation)?;
+        let is_off = options.validation_level() == ValidationLevel::Off || current.is_empty();
         Ok((!is_off).then(|| Self {
-            filters,
+            current,
+            older: Box::default(),
+            source,
             moderate: options.validation_level() == ValidationLevel::Moderate,
             warn: options.validation_action() == ValidationAction::Warn,
         }))
@@ -102,8 +103,26 @@ impl Validator {
 
     /// The filter under the rules of an entry.
     fn filter(&self, variables: &Variables) -> &Filter {
-        &self.filters[variables.rules() as usize]
+        let rules = variables.rules();
+        let Some(older) = self.older.get(rules as usize) else { return &self.current };
+        older.get_or_init(|| {
+            read_by_nearest(&self.source, rules, self.current.collation())
+                .unwrap_or_else(|_| self.current.clone())
+        })
     }
+}
+
+/// Parses a validator by the `wanted` rules. If those refuse it, the nearest rules that accept it apply, older ones first.
+fn read_by_nearest(
+    validator: &Document,
+    wanted: Rules,
+    collation: &Collation,
+) -> Result<Filter, DocumentError> {
+    let mut by_distance = Rules::ALL;
+    by_distance.sort_by_key(|rules| (*rules as u8).abs_diff(wanted as u8));
+    by_distance[1..].iter().fold(read(validator, wanted, collation), |parsed, rules| {
+        parsed.or_else(|_| read(validator, *rules, collation))
+    })
 }
 
 fn read(validator: &Document, rules: Rules, collation: &Collation) -> Result<Filter, DocumentError> {
@@ -148,5 +167,18 @@ mod tests {
             assert_eq!(checked, expected, "{level:?}, {action:?}, {before:?}, {after}");
         }
         assert!(Validator::parse(&CollectionOptions::default(), Collation::SIMPLE).unwrap().is_none());
+    }
+
+    #[test]
+    fn older_rules_are_parsed_on_demand_and_fall_back_to_the_nearest_that_accept_the_validator() {
+        // Rules before version 10 don't know `$sigmoid`.
+        let filter = doc! {"$expr": {"$gt": [{"$sigmoid": "$n"}, 0.5]}};
+        let options =
+            CollectionOptions { validator: filter.to_vec().unwrap().into(), ..CollectionOptions::default() };
+        let validator = Validator::parse(&options, Collation::SIMPLE).unwrap().unwrap();
+        let parsed_by = |rules| validator.filter(&Variables::default().with_rules(rules)).variables().rules();
+        assert_eq!(parsed_by(Rules::default()), Rules::default());
+        assert!(validator.older.iter().all(|filter| filter.get().is_none()));
+        assert_eq!(parsed_by(Rules::Feature4), Rules::Feature10);
     }
 }
