@@ -61,13 +61,16 @@ impl Token {
 
 /// Reads a token that the platform renews in a file.
 pub(crate) async fn read_token(path: &Path) -> Result<Zeroizing<String>, KmsError> {
-    let mut text = Zeroizing::new(String::new());
+    let mut bytes = Zeroizing::new(Vec::new());
     let read =
-        async { tokio::fs::File::open(path).await?.take(MAX_TOKEN).read_to_string(&mut text).await }.await;
+        async { tokio::fs::File::open(path).await?.take(MAX_TOKEN).read_to_end(&mut bytes).await }.await;
     let unusable =
         |why: String| Cause::LoginFailed.error(format!("the token file {}: {why}", path.display()));
     read.map_err(|error| unusable(error.to_string()))?;
-    match text.trim_start_matches('\u{feff}').trim() {
+    // A byte order mark selects UTF-8 or UTF-16.
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    match Zeroizing::new(text.into_owned()).trim() {
+        _ if is_malformed => Err(unusable("it is not text".to_owned())),
         "" => Err(unusable("it is empty".to_owned())),
         token => Ok(token.to_owned().into()),
     }

@@ -18,7 +18,7 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The content of a PEM file, read once so that all of its parts belong together.
 pub struct Pem<'a> {
     path: &'a Path,
-    text: Zeroizing<Vec<u8>>,
+    text: Zeroizing<String>,
 }
 
 impl<'a> Pem<'a> {
@@ -30,13 +30,10 @@ impl<'a> Pem<'a> {
         {
             return Err(TlsError::new(path, format!("it is larger than {MAX_FILE_BYTES} bytes")));
         }
-        // PEM is ASCII, so this removes byte order marks and turns UTF-16 into it.
-        bytes.retain(|byte| *byte != 0 && byte.is_ascii());
-        let mut text = Zeroizing::new(Vec::with_capacity(bytes.len() + 1));
-        for line in bytes.split(|byte| matches!(byte, b'\r' | b'\n')) {
-            text.extend_from_slice(line.trim_ascii());
-            text.push(b'\n');
-        }
+        // A byte order mark selects UTF-8 or UTF-16.
+        let mut text = Zeroizing::new(encoding_rs::UTF_8.decode(&bytes).0.into_owned());
+        // Joined files have a mark before each part, and the parser would silently skip such a part.
+        text.retain(|character| character != '\u{feff}');
         Ok(Self { path, text })
     }
 
@@ -73,7 +70,7 @@ impl<'a> Pem<'a> {
     }
 
     fn all<T: PemObject>(&self, missing: &str) -> Result<Vec<T>, TlsError> {
-        match T::pem_slice_iter(&self.text).collect::<Result<Vec<T>, _>>() {
+        match T::pem_slice_iter(self.text.as_bytes()).collect::<Result<Vec<T>, _>>() {
             // The parser's message can quote the file.
             Err(_) => Err(TlsError::new(self.path, "it is truncated, encrypted or not valid PEM")),
             Ok(found) if found.is_empty() => Err(TlsError::new(self.path, format!("it contains {missing}"))),

@@ -170,9 +170,9 @@ async fn a_file_that_does_not_fit_is_named_and_the_old_one_stays() {
     }
     let windows = format!("\u{feff}{}", good.replace('\n', " \r\n"));
     let utf16 = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for content in
-        [windows.into_bytes(), utf16, format!("Bag Attributes\n{key}{}", certificate.trim()).into_bytes()]
-    {
+    let joined = format!("\u{feff}{certificate}\u{feff}{key}").into_bytes();
+    let exported = format!("Bag Attributes\n{key}{}", certificate.trim()).into_bytes();
+    for content in [windows.into_bytes(), utf16, joined, exported] {
         fs::write(&path, content).unwrap();
         one.reload().unwrap();
     }
