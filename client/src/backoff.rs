@@ -2,17 +2,23 @@
 
 use std::time::Duration;
 
-/// For about as long as an election takes, pauses grow only to this many times the first: a client waits half a pause
-/// longer than the election.
+use backon::{BackoffBuilder, ExponentialBuilder};
+
+/// For about as long as an election takes, the pause doubles only twice, because a client waits half a pause longer than
+/// the election.
 const ELECTION: Duration = Duration::from_millis(1500);
-const GROWTH_DURING_ELECTION: u32 = 4;
+const DOUBLINGS_DURING_ELECTION: usize = 2;
+
+/// Enough doublings to reach any longest pause.
+const MAX_DOUBLINGS: usize = 64;
 
 /// Yields the next pause. Half of each is random, so that clients that failed together do not retry together ("equal
 /// jitter" in M. Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015).
 #[derive(Clone, Debug)]
 pub(crate) struct Backoff {
-    next: Duration,
-    first: Duration,
+    schedule: ExponentialBuilder,
+    /// The position of the next pause in `schedule`.
+    doublings: usize,
     max: Duration,
     /// The sum of the pauses so far.
     paused: Duration,
@@ -20,20 +26,20 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     pub(crate) fn new(first: Duration, max: Duration) -> Self {
-        Self { next: first.min(max), first, max, paused: Duration::ZERO }
+        // The jitter adds up to the whole delay, also beyond the maximum.
+        let halves = ExponentialBuilder::new().with_min_delay(first / 2).with_max_delay(max / 2);
+        Self { schedule: halves.with_jitter().without_max_times(), doublings: 0, max, paused: Duration::ZERO }
     }
 
     /// The next pause, at least `at_least` long: what a member asked for, capped at the longest pause.
     pub(crate) fn pause(&mut self, at_least: Option<Duration>) -> Duration {
-        let full = self.next;
-        self.next = full.saturating_mul(2).min(self.max);
+        let scheduled = self.schedule.build().nth(self.doublings).unwrap_or(self.max);
+        let pause = scheduled.max(at_least.unwrap_or_default()).min(self.max);
+        self.doublings = (self.doublings + 1).min(MAX_DOUBLINGS);
         // A member that names a pause is overloaded, and no election is under way.
         if self.paused < ELECTION && at_least.is_none() {
-            self.next = self.next.min(self.first.saturating_mul(GROWTH_DURING_ELECTION));
+            self.doublings = self.doublings.min(DOUBLINGS_DURING_ELECTION);
         }
-        let half = full / 2;
-        let jittered = half + half.mul_f64(rand::random::<f64>());
-        let pause = at_least.map_or(jittered, |asked| jittered.max(asked.min(self.max)));
         self.paused = self.paused.saturating_add(pause);
         pause
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -19,8 +20,10 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// Long, because giving up on a receiver that then succeeds doubles a notice.
 const SEND_LIMIT: Duration = Duration::from_secs(60);
 
-/// Pauses double up to the second. A receiver that is back should hear of a revocation soon.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
+/// The pauses between attempts double from one second. They stay short, because a receiver that is back should hear of a
+/// revocation soon.
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_max_delay(Duration::from_secs(15)).without_max_times();
 
 /// Outlasts a long weekend.
 const GIVE_UP_AFTER: i64 = 4 * DAY;
@@ -63,7 +66,7 @@ impl Courier {
     /// Ends when nothing is left for `to`, or at a stop.
     async fn serve(self: Arc<Self>, organization: Id, project: Id, to: Recipient) -> Option<()> {
         let books = &self.app.books;
-        let mut pause = PAUSES.0;
+        let mut pauses = PAUSES.build();
         let places = if matches!(to, Recipient::Email(_)) { &self.mails } else { &self.webhooks };
         loop {
             let notice =
@@ -88,8 +91,7 @@ impl Courier {
                     books.with(project, |book| {
                         book.outbox.iter_mut().find(|one| one.id == notice.id).map(|one| one.failure = reason)
                     });
-                    self.stop.run_until_cancelled(sleep(pause)).await?;
-                    pause = PAUSES.1.min(pause * 2);
+                    self.stop.run_until_cancelled(sleep(pauses.next()?)).await?;
                 }
                 Err(Failure::Temporary(reason) | Failure::Permanent(reason)) => {
                     tracing::error!(%project, notice = %notice.id, reason, "gave up on a notice");

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::{sleep, timeout};
 
 use crate::activity::Entry;
@@ -11,6 +12,8 @@ use crate::siem::Siem;
 
 const PERIOD: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(PERIOD).with_max_delay(LONGEST_PAUSE).without_max_times();
 const SEND_LIMIT: Duration = Duration::from_secs(60);
 
 /// Events in one request or connection. After a failure there are fewer, in case their size was the cause.
@@ -18,7 +21,7 @@ const BATCH: usize = 500;
 
 pub async fn run(app: &App, siem: &Siem) {
     let mut size = BATCH;
-    let mut pause = PERIOD;
+    let mut pauses = PAUSES.build();
     loop {
         let sent = send_batch(app, siem, size).await;
         let before = std::mem::replace(&mut siem.progress.lock().failure, sent.clone().err());
@@ -27,14 +30,14 @@ pub async fn run(app: &App, siem: &Siem) {
                 if count < size {
                     sleep(PERIOD).await;
                 }
-                (size, pause) = ((size * 2).min(BATCH), PERIOD);
+                (size, pauses) = ((size * 2).min(BATCH), PAUSES.build());
             }
             Err(cause) => {
                 if before.as_ref() != Some(&cause) {
                     tracing::warn!(siem = siem.name, cause, "can't send events; they wait on the disk");
                 }
-                sleep(pause).await;
-                (size, pause) = (size.div_ceil(2), (pause * 2).min(LONGEST_PAUSE));
+                sleep(pauses.next().unwrap_or(LONGEST_PAUSE)).await;
+                size = size.div_ceil(2);
             }
         }
     }

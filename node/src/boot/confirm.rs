@@ -12,31 +12,39 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use coffer_keyring::SealedKeystore;
 use coffer_keyring::kms::{KeyName, help_codes};
 use coffer_keys::Keys;
 use coffer_replica::{MemberState, PeerCall};
+use coffer_verdict::Policy;
 use futures::future::join_all;
 use tokio::time::sleep;
 
 /// The timeout for asking a peer which customer keys it uses.
 const LIMIT: Duration = Duration::from_secs(2);
 
+/// The growing pauses between the attempts of a sealed member.
+pub(super) fn retry_pauses(policy: &Policy) -> impl Iterator<Item = Duration> {
+    ExponentialBuilder::new()
+        .with_min_delay(policy.retry_min)
+        .with_max_delay(policy.retry_max)
+        .without_max_times()
+        .build()
+}
+
 /// Confirms the customer keys that a keystore names, by the configuration, an operator's trust or the peers.
 pub(super) struct KeyConfirmation<'a> {
     pub(super) keys: &'a Arc<Keys>,
-    /// The first pause between attempts. It doubles after each attempt, up to `pause_max`.
-    pub(super) pause_min: Duration,
-    pub(super) pause_max: Duration,
 }
 
 impl KeyConfirmation<'_> {
     /// Waits without a time limit until the customer key of `sealed` is confirmed. Meanwhile the member's status
     /// explains how an operator can trust the key.
-    pub(super) async fn until_confirmed(&self, sealed: &SealedKeystore) {
+    pub(super) async fn until_confirmed(&self, sealed: &SealedKeystore, policy: &Policy) {
         let key = &self.keys.access;
         let mut changes = key.changes();
-        let mut pause = self.pause_min;
+        let mut pauses = retry_pauses(policy);
         loop {
             let own: Vec<_> = key.config().cmk().into_iter().chain(key.trusted()).collect();
             let Err(refused) = sealed.confirm(&own) else { return };
@@ -57,7 +65,7 @@ impl KeyConfirmation<'_> {
             );
             self.keys.enter(MemberState::Sealed, reason);
             tokio::select! {
-                () = sleep(pause) => pause = (pause * 2).min(self.pause_max),
+                () = sleep(pauses.next().unwrap_or(policy.retry_max)) => {}
                 // Retry at once after a change, such as an operator trusting a key. `changed` can't fail, because `key`
                 // owns the sender.
                 Ok(()) = changes.changed() => {}

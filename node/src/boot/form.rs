@@ -25,7 +25,7 @@ use coffer_storage::{StorageError, StorageOptions, rebuild_form};
 use coffer_verdict::Policy;
 use tokio::time::{Instant, sleep};
 
-use super::confirm::KeyConfirmation;
+use super::confirm::{KeyConfirmation, retry_pauses};
 use super::{BootError, blocking};
 
 /// The maximum number of attempts at a rebuild. An attempt fails if its recovery of the log creates or drops databases,
@@ -149,10 +149,10 @@ async fn wrap_new_master_key(
     keyring: &Keyring,
     order: EncryptionOrder,
 ) -> Result<(EncryptionChange, Unsealing), BootError> {
-    let mut pause = policy.retry_min;
+    let mut pauses = retry_pauses(policy);
     loop {
         let (cmk, regions) = key_and_regions(rotator)?;
-        let reason = match is_confirmed(rotator, policy, &cmk).await {
+        let reason = match is_confirmed(rotator, &cmk).await {
             false => format!(
                 "the data must be encrypted under {cmk}, which is not the configured key, and too few \
                  members confirm it as the replica set's; retrying [{}]",
@@ -164,8 +164,7 @@ async fn wrap_new_master_key(
             },
         };
         rotator.keys.enter(MemberState::Sealed, reason);
-        sleep(pause).await;
-        pause = (pause * 2).min(policy.retry_max);
+        sleep(pauses.next().unwrap_or(policy.retry_max)).await;
     }
 }
 
@@ -178,13 +177,12 @@ fn key_and_regions(rotator: &Rotator) -> Result<(KeyName, Vec<Region>), BootErro
 
 /// Whether the data may be encrypted under `cmk`: it is the configured key, an operator has trusted it, or a majority
 /// of the members names it.
-async fn is_confirmed(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bool {
+async fn is_confirmed(rotator: &Arc<Rotator>, cmk: &KeyName) -> bool {
     let key = &rotator.keys.access;
     if key.config().cmk().into_iter().chain(key.trusted()).any(|own| own.is_same_key(cmk)) {
         return true;
     }
-    let confirm =
-        KeyConfirmation { keys: &rotator.keys, pause_min: policy.retry_min, pause_max: policy.retry_max };
+    let confirm = KeyConfirmation { keys: &rotator.keys };
     confirm.named_by_peers().await.iter().any(|named| named.is_same_key(cmk))
 }
 

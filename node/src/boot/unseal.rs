@@ -77,7 +77,7 @@ impl Unseal {
         }
         self.keys.enter(MemberState::Sealed, "requesting the customer key");
         if let Some(sealed) = &sealed {
-            self.confirm().until_confirmed(sealed).await;
+            self.confirm().until_confirmed(sealed, &self.policy).await;
         }
         let watched = key.watched().ok_or(BootError::NoKey("no key is configured"))?;
         let choice = key.choice().map(|choice| choice.region);
@@ -151,11 +151,7 @@ impl Unseal {
 
     /// Creates the check that the keystore names the right customer key.
     fn confirm(&self) -> KeyConfirmation<'_> {
-        KeyConfirmation {
-            keys: &self.keys,
-            pause_min: self.policy.retry_min,
-            pause_max: self.policy.retry_max,
-        }
+        KeyConfirmation { keys: &self.keys }
     }
 
     fn ids(&self) -> (ClusterId, MemberId) {

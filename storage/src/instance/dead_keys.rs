@@ -14,6 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use coffer_keyring::DatabaseId;
 use librocksdb_sys::rocksdb_options_t;
 use parking_lot::{Mutex, MutexGuard};
@@ -33,9 +34,11 @@ const MIN_DELETIONS: u64 = 32;
 /// The shortest time between two such compactions of one database.
 const RECLAIM_PAUSE: Duration = Duration::from_secs(300);
 
-/// The pause after a compaction of dead ranges has failed. It doubles with each further failure, up to the maximum.
-const FIRST_RETRY_PAUSE: Duration = Duration::from_secs(2);
-const MAX_RETRY_PAUSE: Duration = Duration::from_secs(120);
+/// The pauses after failed compactions of dead ranges.
+const RETRY_PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(2))
+    .with_max_delay(Duration::from_secs(120))
+    .without_max_times();
 
 unsafe extern "C" {
     fn coffer_count_skips(options: *mut rocksdb_options_t);
@@ -93,14 +96,16 @@ pub struct Retry {
     pub due: Instant,
     /// The size of the dead ranges that the failure has left.
     pub left_bytes: u64,
-    pause: Duration,
+    /// How many attempts in a row had failed before the last failure.
+    earlier_failures: usize,
 }
 
 impl PendingRanges {
     /// Schedules another attempt, after a pause that grows with each failure in a row.
     pub fn note_failure(&mut self, left_bytes: u64) {
-        let pause = self.retry.map_or(FIRST_RETRY_PAUSE, |last| (last.pause * 2).min(MAX_RETRY_PAUSE));
-        self.retry = Some(Retry { due: Instant::now() + pause, left_bytes, pause });
+        let earlier_failures = self.retry.map_or(0, |last| last.earlier_failures + 1);
+        let pause = RETRY_PAUSES.build().nth(earlier_failures).expect("the pauses never end");
+        self.retry = Some(Retry { due: Instant::now() + pause, left_bytes, earlier_failures });
     }
 }
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio_util::sync::CancellationToken;
 
 use super::Failure;
@@ -18,14 +19,21 @@ const BRIEF_LIMIT: Duration = Duration::from_secs(2);
 /// The fewest tries of a call, so that a call that takes longer than [`BRIEF_LIMIT`] is retried too.
 const MIN_TRIES: u32 = 5;
 
-/// The pause after the first try. Each later pause is twice as long, up to one of the next two limits.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const MAX_BRIEF_PAUSE: Duration = Duration::from_millis(320);
-const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// The pauses between tries. The jitter makes each pause up to twice as long as stated, so that the calls that a store has refused
+/// together don't return together.
+const BRIEF_PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(10))
+    .with_max_delay(Duration::from_millis(160))
+    .with_jitter()
+    .without_max_times();
+
+/// The pauses once a [`Waiter`] has been notified.
+const STALLED_PAUSES: ExponentialBuilder =
+    BRIEF_PAUSES.with_min_delay(Duration::from_millis(160)).with_max_delay(Duration::from_secs(5));
 
 /// The most tries of one step of a call, and the time after which no further try begins. If a store refuses a third of all requests,
 /// one step in half a million runs out of tries.
-const MAX_STEP_TRIES: u32 = 12;
+const MAX_STEP_TRIES: usize = 12;
 const STEP_LIMIT: Duration = Duration::from_secs(10);
 
 /// How often a pause checks whether the work was cancelled.
@@ -78,7 +86,7 @@ impl Retries {
     pub fn run<T>(&self, mut call: impl FnMut() -> Result<T>) -> Result<T> {
         let began = Instant::now();
         let mut tries = 0;
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = BRIEF_PAUSES.build();
         let mut stalled: Option<&dyn Waiter> = None;
         loop {
             if self.cancel.is_cancelled() {
@@ -96,13 +104,13 @@ impl Retries {
                 Some((waiter, _)) if is_overdue && stalled.is_none() => {
                     waiter.stalled(&failure);
                     stalled = Some(waiter.as_ref());
+                    pauses = STALLED_PAUSES.build();
                 }
                 _ => {}
             }
-            if !self.skips_pauses && !self.sleep(with_jitter(pause), stalled) {
+            if !self.skips_pauses && !pauses.next().is_some_and(|pause| self.sleep(pause, stalled)) {
                 return Err(failure);
             }
-            pause = (pause * 2).min(if stalled.is_some() { MAX_PAUSE } else { MAX_BRIEF_PAUSE });
         }
     }
 
@@ -126,20 +134,12 @@ impl Retries {
 /// steps, and a busy store may never accept that many requests in a row. Blocks.
 pub(super) fn retry_step<T>(mut step: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
     let began = Instant::now();
-    let mut pause = FIRST_PAUSE;
-    for _ in 1..MAX_STEP_TRIES {
+    for pause in BRIEF_PAUSES.build().take(MAX_STEP_TRIES - 1) {
         match step() {
             Err(failure) if failure.transient && began.elapsed() < STEP_LIMIT => {}
             result => return result,
         }
-        Retries::default().sleep(with_jitter(pause), None);
-        pause = (pause * 2).min(MAX_BRIEF_PAUSE);
+        Retries::default().sleep(pause, None);
     }
     step()
-}
-
-/// A random time between half of `pause` and all of it, so that the calls that a store has refused together don't return together.
-fn with_jitter(pause: Duration) -> Duration {
-    let fraction = f64::from(getrandom::u32().unwrap_or(u32::MAX)) / f64::from(u32::MAX);
-    pause.mul_f64(0.5 + fraction / 2.0)
 }
