@@ -99,8 +99,7 @@ impl Admin {
     }
 
     /// The founding in the last status that this client has received from `endpoint`, as by [`Admin::status_all`]. Makes
-    /// no call. `None` if there was no answer, or the member belongs to no replica set yet, is sealed, or runs release
-    /// 0.3.0.
+    /// no call. `None` if there was no answer, or the member is sealed or belongs to no replica set yet.
     pub fn founding(&self, endpoint: &str) -> Option<MemberFounding> {
         let address = normalize(endpoint).ok()?;
         self.caller.topology().foundings.of(&address)

@@ -48,7 +48,7 @@ impl Monitoring {
     ///
     /// # Errors
     ///
-    /// It doesn't serve or answer, is of an older version, or the caller is no owner.
+    /// The member doesn't serve or answer, or the caller is no owner.
     pub async fn role_holders(&self, endpoint: &str) -> Result<ListRoleHoldersResponse> {
         let send = |channel, request| async move {
             MonitoringClient::new(channel)

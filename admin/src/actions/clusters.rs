@@ -218,18 +218,12 @@ pub async fn set_standby(scope: &mut Scope, name: &str, key: &str) -> Result<Vec
         }
     };
     let send = async {
-        let change = Some(Change::SetStandby(SetStandby { key: key.clone() }));
+        let change = Some(Change::SetStandby(SetStandby { key }));
         let answer =
             link.leader().await?.0.kms_change(KmsChangeRequest { change, ..Default::default() }).await?;
-        let is_set = answer.settings.as_ref().is_some_and(|settings| settings.standby_key == key);
         let mut findings = Findings::default();
         findings.add_change(name, Ok(answer));
         let warnings = findings.verdict()?;
-        if !is_set {
-            return Err(Problem::unsupported(
-                "This cluster knows no standby keys. Upgrade its members first.",
-            ));
-        }
         // It is set, and shows with the next details if these fail.
         drop(link.read_details().await);
         Ok(warnings)

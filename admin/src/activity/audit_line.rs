@@ -52,7 +52,7 @@ pub fn to_event(line: &str, project: Id, source: Source, key: Option<&Encryption
     text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
     let name = match parsed["who"].as_str()? {
         "member" => "The member",
-        // Older members write this for every caller.
+        // Lines that early releases have stored say this for every caller.
         "operator" if what.starts_with("override_") => "An operator or an owner",
         who => who,
     };

@@ -25,7 +25,7 @@ pub struct RoleReader {
 }
 
 impl RoleReader {
-    /// Returns false if a member has failed to answer, as those of older versions do.
+    /// Returns false if a member has failed to answer.
     pub async fn step(&mut self, app: &App, place: Place, link: &Link) -> bool {
         let view = link.view();
         let now = Moment::now();

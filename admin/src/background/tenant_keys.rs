@@ -9,7 +9,7 @@ use crate::app::App;
 use crate::fleet::Link;
 use crate::model::{Held, Holdings};
 
-/// A failed call is retried after this time, because older members and lacking rights make every call fail.
+/// A failed call is retried after this time, because lacking rights make every call fail.
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 
 /// The pause after a list is this many times as long as the list took, because thousands of tenants are costly to list.

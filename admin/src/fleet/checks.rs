@@ -15,7 +15,7 @@ pub fn current(check: Check) -> Check {
     check.since(Moment::now().plus(-CURRENT_SECONDS).millis())
 }
 
-/// Older members send none.
+/// The outcome of a check that the leader has reported; unknown if the leader has reported none.
 pub fn reported(check: Option<&BackupCheck>) -> Check {
     match check.map(|check| (check.outcome(), check.checked_ms)) {
         Some((CheckOutcome::Good, checked_ms)) => Check::good(checked_ms),

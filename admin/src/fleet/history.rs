@@ -21,7 +21,7 @@ pub struct Point {
     pub seconds: f32,
     pub reads: f32,
     pub writes: f32,
-    /// The median and the 99th percentile; `None` without operations, and from older members.
+    /// The median and the 99th percentile; `None` without operations.
     pub read_millis: Option<(f32, f32)>,
     pub write_millis: Option<(f32, f32)>,
     pub probes: f32,

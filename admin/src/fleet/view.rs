@@ -47,7 +47,7 @@ pub struct Details {
     pub work: KeyWorkResponse,
     /// Those of the whole replica set.
     pub alerts: Vec<Alert>,
-    /// `None` if it doesn't say, as older versions don't.
+    /// `None` if the call for the state of the backups has failed.
     pub backups: Option<BackupStatus>,
     pub read: Moment,
 }

@@ -2,10 +2,9 @@
 
 use coffer_proto::message;
 use coffer_proto::v1::tenant_lifecycle_client::TenantLifecycleClient;
-use coffer_proto::v1::tenants_client::TenantsClient;
 use coffer_proto::v1::{
-    AttestKeyPlaceRequest, DescribeTenantsRequest, EraseTenantRequest, ListTenantsRequest,
-    MatchDatabasesRequest, NamedTenant, TenantRule,
+    AttestKeyPlaceRequest, DescribeTenantsRequest, EraseTenantRequest, MatchDatabasesRequest, NamedTenant,
+    TenantRule,
 };
 pub use coffer_proto::v1::{
     Attestation, ChangeTenantRequest, DescribeTenantsResponse, ErasureReceipt, ExportPiece, KeyPlace,
@@ -13,7 +12,7 @@ pub use coffer_proto::v1::{
     TenantMemberUsage, TenantRestore, TenantUsage,
 };
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
-use tonic::{Code, Request, Streaming};
+use tonic::Streaming;
 
 use super::{OpeningKey, Tenants, opening_keys, summary};
 use crate::credentials::Channel;
@@ -39,8 +38,7 @@ fn named(name: &str) -> NamedTenant {
 }
 
 impl Tenants {
-    /// All tenants with their details, also removed and erased ones; or only the one with a `name` that is not empty. A leader of release
-    /// 0.2.0 has no details.
+    /// All tenants with their details, also removed and erased ones; or only the one with a `name` that is not empty.
     ///
     /// # Errors
     /// There is no leader, or no tenant of this name.
@@ -48,36 +46,12 @@ impl Tenants {
         self.describe_with_link(name, &[]).await
     }
 
-    /// As [`Tenants::describe`], for the tenant that has or had this name, and whose link has this digest. A leader of release 0.2.0
-    /// ignores the digest, so the caller must compare it.
+    /// As [`Tenants::describe`], for the tenant that has or had this name, and whose link has this digest.
     ///
     /// # Errors
     /// As [`Tenants::describe`].
     pub async fn describe_with_link(&self, name: &str, digest: &[u8]) -> Result<DescribeTenantsResponse> {
-        let send = |channel: Channel, request: Request<DescribeTenantsRequest>| async move {
-            let mut listing = Request::new(ListTenantsRequest {
-                name: request.get_ref().name.clone(),
-                ..Default::default()
-            });
-            listing.metadata_mut().clone_from(request.metadata());
-            match service(channel.clone()).describe_tenants(request).await {
-                // With logins, release 0.2.0 says that nobody has the right to a call that it doesn't know.
-                Err(status)
-                    if status.code() == Code::Unimplemented || status.code() == Code::PermissionDenied =>
-                {
-                    let mut released =
-                        TenantsClient::new(channel).max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES);
-                    Ok(released.list_tenants(listing).await?.map(|listed| {
-                        let tenants = listed
-                            .tenants
-                            .into_iter()
-                            .map(|tenant| message!(TenantDetails { tenant: Some(tenant) }));
-                        message!(DescribeTenantsResponse { tenants: tenants.collect() })
-                    }))
-                }
-                described => described,
-            }
-        };
+        let send = |channel, request| async move { service(channel).describe_tenants(request).await };
         let request =
             message!(DescribeTenantsRequest { name: name.to_owned(), link_digest: digest.to_vec().into() });
         self.0.ask_leader(Plan::TRIAL, request, send).await

@@ -292,7 +292,7 @@ async fn members(call: Call, (): ()) -> Result<Page<MemberReport>> {
 async fn key_inventory(call: Call, (): ()) -> Result<InventoryView> {
     // An empty list would say that no key decrypts anything.
     let known = call.scope.app.inventory(call.scope.project()?, named(&call)?).ok_or_else(|| {
-        let detail = "No member has reported the keys yet. Start the members, or upgrade them.";
+        let detail = "No member has reported the keys yet. Start the members.";
         Problem::conflict("KEY_INVENTORY_UNKNOWN", detail)
     })?;
     Ok(InventoryView::from(&known))

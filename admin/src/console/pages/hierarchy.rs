@@ -34,7 +34,7 @@ impl HtmlSafe for Key {}
 /// Every customer key that decrypts anything of the cluster.
 pub fn customer_keys(row: &ClusterRow<'_>) -> Vec<Key> {
     let mut keys: Vec<_> = row.inventory.iter().flat_map(|known| known.0.keys.clone()).collect();
-    // Older versions have no inventory, and it follows a change of the key by moments.
+    // The inventory shows a change of the key a few moments later than the members do.
     for own in row.view.members.iter().filter_map(MemberView::encryption) {
         if !keys.iter().any(|key| is_same_key(&key.cmk_arn, &own.cmk_arn)) {
             keys.push(InventoryKey {

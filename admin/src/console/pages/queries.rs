@@ -38,13 +38,8 @@ impl QueriesPage<'_> {
         ]
     }
 
-    /// Older members send only keys.
-    fn advised(shape: &QueryShape) -> Vec<AdvisedIndex> {
-        let plain = |key: &String| AdvisedIndex { key: key.clone(), ..AdvisedIndex::default() };
-        match &shape.advice {
-            Some(advice) => advice.indexes.clone(),
-            None => shape.suggested_indexes.iter().map(plain).collect(),
-        }
+    fn advised(shape: &QueryShape) -> &[AdvisedIndex] {
+        shape.advice.as_ref().map_or(&[], |advice| &advice.indexes)
     }
 
     fn gain(shape: &QueryShape) -> Option<String> {

@@ -270,7 +270,7 @@ fn restore_request(form: &Fields, name: &str) -> Result<RestoreTenantRequest> {
 
 /// A prefix can match another customer's database, and a conversion can't be undone. So the form must have named the databases first.
 async fn check_conversion(v: &Visit, cluster: &str) -> Result<()> {
-    // The change itself reports what is wrong with a pattern, and a cluster of release 0.2.0 can't check it in advance.
+    // The change itself reports what is wrong with a pattern, and may have no patterns at all.
     let matching = match tenants::match_databases(&v.scope, cluster, &v.form.words("databases")).await {
         Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => return Err(problem),
         matching => matching.unwrap_or_default(),

@@ -14,15 +14,15 @@ use crate::{Error, Server};
 /// The tenant of the target that has a database, or that will get the database when it is created.
 struct Owner {
     tenant: String,
-    /// The tenant's pattern that matches the database. A target of release 0.3.0 doesn't report patterns.
-    pattern: Option<String>,
+    /// The tenant's pattern that matches the database.
+    pattern: String,
 }
 
 impl Owner {
     /// Reads the reply to `dbStats`.
     fn of(stats: &Document) -> Option<Self> {
-        let found = stats.get_document("tenantMatch").or_else(|_| stats.get_document("tenant")).ok()?;
-        let pattern = found.get_str("pattern").ok().map(str::to_owned);
+        let found = stats.get_document("tenantMatch").ok()?;
+        let pattern = found.get_str("pattern").ok()?.to_owned();
         Some(Self { tenant: found.get_str("name").ok()?.to_owned(), pattern })
     }
 }
@@ -47,8 +47,7 @@ impl Router {
     /// its customer, such as a company's name for a number, but the operator is shown that.
     fn judge(&self, database: &str, Owner { tenant, pattern }: &Owner) -> Remark {
         let customer = self.template.locate_name(database).filter(|_| database != self.shared);
-        let stem = pattern.as_deref().and_then(|pattern| pattern.strip_suffix('*'));
-        if let Some((stem, name)) = stem.zip(customer.as_ref())
+        if let Some((stem, name)) = pattern.strip_suffix('*').zip(customer.as_ref())
             && stem.len() < name.end
         {
             return blocks(format!(
@@ -71,22 +70,21 @@ mod tests {
     fn a_pattern_must_spell_out_the_whole_name_of_the_customer() {
         use Verdict::{Blocks, Changes};
         for (into, database, tenant, pattern, expected) in [
-            ("t_{tenant}", "t_acme", "acme", Some("t_acme"), None),
-            ("t_{tenant}", "t_acme", "acme", Some("t_acme*"), None),
-            ("{tenant}_app", "acme_app", "acme", Some("acme_*"), None),
-            ("t_{tenant}", "t_acme_labs", "acme", Some("t_acme_*"), Some(Blocks)),
-            ("t_{tenant}", "t_acme2", "acme", Some("t_acme*"), Some(Blocks)),
+            ("t_{tenant}", "t_acme", "acme", "t_acme", None),
+            ("t_{tenant}", "t_acme", "acme", "t_acme*", None),
+            ("{tenant}_app", "acme_app", "acme", "acme_*", None),
+            ("t_{tenant}", "t_acme_labs", "acme", "t_acme_*", Some(Blocks)),
+            ("t_{tenant}", "t_acme2", "acme", "t_acme*", Some(Blocks)),
             // The sign-up rule `{tenant}_*` makes one tenant of all customers.
-            ("t_{tenant}", "t_acme", "t", Some("t_*"), Some(Blocks)),
-            ("t_{tenant}", "t_42", "globex", Some("t_42"), Some(Changes)),
-            ("t_{tenant}", "t_acme_labs", "acme", None, Some(Changes)),
-            ("t_{tenant}", "shared", "acme", Some("sh*"), Some(Changes)),
+            ("t_{tenant}", "t_acme", "t", "t_*", Some(Blocks)),
+            ("t_{tenant}", "t_42", "globex", "t_42", Some(Changes)),
+            ("t_{tenant}", "shared", "acme", "sh*", Some(Changes)),
         ] {
             let split = Split { field: "id".to_owned(), into: into.to_owned(), tenants: [].into() };
             let selection =
                 Selection { include: vec!["shared".to_owned()], split: Some(split), ..Selection::default() };
             let router = Router::new(&selection, &SetName::default(), None, &[]).unwrap().unwrap();
-            let owner = Owner { tenant: tenant.to_owned(), pattern: pattern.map(str::to_owned) };
+            let owner = Owner { tenant: tenant.to_owned(), pattern: pattern.to_owned() };
             let verdict = router.judge(database, &owner).map(|(verdict, _)| verdict);
             assert_eq!(verdict, expected, "{database} under {pattern:?}");
         }

@@ -211,8 +211,6 @@ impl Migration {
                 .create_collection(&name.within(database), &definition.without_limits().options)
                 .await?;
         }
-        // A target of release 0.3.0 names the tenant of a sign-up only now.
-        self.require_own_tenant(router, database).await?;
         if self.target.is_coffer
             && database != router.shared
             && self.target.tenant_key(database).await?.is_none()

@@ -4,8 +4,8 @@
 //! | write | how |
 //! | --- | --- |
 //! | to Coffer | it names its owner, and Coffer refuses any but the present one |
-//! | of documents to MongoDB, or to Coffer's first release | in a transaction with a lease, which the next owner takes away |
-//! | any other to these | it is announced in the state, and the migration doesn't end while it may be on its way |
+//! | of documents to MongoDB | in a transaction with a lease, which the next owner takes away |
+//! | any other to MongoDB | it is announced in the state, and the migration doesn't end while it may be on its way |
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -92,20 +92,20 @@ impl Target {
 
     /// When it returns, the target refuses earlier owners.
     pub(super) async fn raise_fence(&self, owner: ObjectId) -> Result<Fence, Error> {
-        // Coffer answers when the running commands of earlier owners have ended.
-        let probe = doc! { "count": STATE, OWNER.as_str(): owner };
-        let checks_owner = self.is_coffer
-            && unless(&[ErrorCode::IDLUnknownField], self.run(DATABASE, probe).await)?.is_some();
-        // Also then: the target may have been upgraded since they were made.
+        if self.is_coffer {
+            // Coffer answers when the running commands of earlier owners have ended.
+            self.run(DATABASE, doc! { "count": STATE, OWNER.as_str(): owner }).await?;
+        }
+        // In Coffer too: a migration that began while the target ran release 0.1.0 has stored leases.
         self.revoke_leases(owner).await?;
-        if !checks_owner {
+        if !self.is_coffer {
             // Transactions that create them at the same time would conflict.
             let is_split = self.state().await?.selection.split.is_some();
             for list in [self.copies_name()].into_iter().chain(is_split.then(|| self.places_name())) {
                 unless(&[ErrorCode::NamespaceExists], self.send(DATABASE, doc! { "create": list }).await)?;
             }
         }
-        let leases = (!checks_owner).then(|| Leases::new(owner));
+        let leases = (!self.is_coffer).then(|| Leases::new(owner));
         Ok(Fence {
             owner,
             leases,

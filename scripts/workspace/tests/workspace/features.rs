@@ -45,8 +45,5 @@ fn the_drivers_features_keep_their_meaning() {
             ["-p", "coffer-client", "--edges", "normal", "--no-default-features", "--features", feature];
         features(&selection).iter().any(|line| line.starts_with("coffer-migrate "))
     };
-    assert_eq!(
-        ["default", "cli", "migrate", "cli-core", ""].map(can_migrate),
-        [true, true, true, false, false]
-    );
+    assert_eq!(["default", "cli", "cli-core", ""].map(can_migrate), [true, true, false, false]);
 }

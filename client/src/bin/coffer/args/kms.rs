@@ -52,7 +52,7 @@ pub enum Kms {
         arn: KeyName,
         /// The Regions to use, home Region first [default: the Region of the ARN]. Repeat the option or separate
         /// Regions by commas.
-        #[arg(long = "region", alias = "regions", value_name = "REGION", value_delimiter = ',')]
+        #[arg(long = "region", value_name = "REGION", value_delimiter = ',')]
         regions: Vec<Region>,
         /// Options of the change.
         #[command(flatten)]

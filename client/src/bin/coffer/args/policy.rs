@@ -12,7 +12,7 @@ pub struct Policy {
     #[arg(long, value_name = "ARN", value_parser = cmk)]
     pub cmk: Option<KeyName>,
     /// The Regions in which the key is used, home Region first. Repeat the option or separate Regions by commas.
-    #[arg(long = "region", alias = "regions", value_name = "REGION", value_delimiter = ',')]
+    #[arg(long = "region", value_name = "REGION", value_delimiter = ',')]
     pub regions: Vec<Region>,
     /// The role that members assume [default: the role in the replica set's settings, unless --cmk is given].
     #[arg(long, value_name = "ROLE_ARN", value_parser = role)]

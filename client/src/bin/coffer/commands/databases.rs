@@ -43,7 +43,7 @@ pub async fn run(cx: &mut Context, args: Db) -> Result<(), Failure> {
             }
             let mut text = format!("dropped database {database}");
             let mut json = json!({ "dropped": database, "applied_index": outcome.applied_index });
-            // Not every user may see the backups, and older members have none.
+            // Not every user may see the backups.
             let backups = cx.client.backups().show().await.unwrap_or_default();
             if backups.kept_until_ms != 0 {
                 let until = super::backups::time(backups.kept_until_ms);

@@ -55,8 +55,8 @@ fn text(shape: &QueryShape) -> String {
             grouped(each(shape.returned))
         ));
     }
-    lines.extend(advised(shape).iter().map(|index| format!("  index: {}", command(shape, index))));
     if let Some(advice) = &shape.advice {
+        lines.extend(advice.indexes.iter().map(|index| format!("  index: {}", command(shape, index))));
         lines.push(format!(
             "  gain:  a call would examine about {} instead of {}, tried on a sample of {}",
             grouped(advice.examined_after),
@@ -70,15 +70,6 @@ fn text(shape: &QueryShape) -> String {
         let _ = writeln!(text, "{}", line.replace(char::is_control, "\u{fffd}"));
         text
     })
-}
-
-/// Older members send only keys.
-fn advised(shape: &QueryShape) -> Vec<AdvisedIndex> {
-    let plain = |key: &String| AdvisedIndex { key: key.clone(), ..AdvisedIndex::default() };
-    shape
-        .advice
-        .clone()
-        .map_or_else(|| shape.suggested_indexes.iter().map(plain).collect(), |advice| advice.indexes)
 }
 
 fn command(shape: &QueryShape, index: &AdvisedIndex) -> String {
@@ -124,14 +115,17 @@ fn to_json(shape: &QueryShape) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use coffer_client::monitoring::IndexAdvice;
+
     use super::*;
 
     #[test]
     fn names_stay_text_in_the_terminal_and_in_the_suggested_command() {
+        let index = AdvisedIndex { key: "{}".into(), ..Default::default() };
         let shape = QueryShape {
             database: "a".into(),
             collection: "';ls\u{1b}[2J".into(),
-            suggested_indexes: vec!["{}".into()],
+            advice: Some(IndexAdvice { indexes: vec![index], ..Default::default() }),
             ..Default::default()
         };
         assert!(text(&shape).contains("coffer index create 'a.'\\'';ls\u{fffd}[2J' '{}'\n"));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::show::time;
 
-/// Older members send none.
+/// The outcome of a check that the leader has sent; unknown if the leader has sent none.
 pub(super) fn check(sent: Option<&BackupCheck>) -> Check {
     match sent.map(|sent| (sent.outcome(), sent.checked_ms)) {
         Some((CheckOutcome::Good, time_ms)) => Check::good(time_ms),

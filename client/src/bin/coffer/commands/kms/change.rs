@@ -42,14 +42,7 @@ pub async fn change(cx: &mut Context, request: KmsChangeRequest, changed: Change
 
 /// Sets the standby key; an empty name removes it.
 pub async fn standby(cx: &mut Context, key: String, how: &How) -> Result<(), Failure> {
-    let what = Change::SetStandby(SetStandby { key: key.clone() });
-    let answer = cx.client.key_admin().kms_change(request(what, how, None)).await?;
-    let is_set = answer.settings.as_ref().is_some_and(|settings| settings.standby_key == key);
-    // It takes a change that it doesn't know for a test of the current settings.
-    if answer.accepted && !how.dry_run && !is_set {
-        return Err(Failure::Refused("the leader knows no standby keys: upgrade all members first".into()));
-    }
-    report(cx, answer, Changed::Other, how.dry_run)
+    change(cx, request(Change::SetStandby(SetStandby { key }), how, None), Changed::Other).await
 }
 
 /// Changes only whether a private network is required.

@@ -13,7 +13,6 @@ use coffer_client::tenants::{
     ChangeTenantRequest, CreateTenantRequest, MANAGED_KEY, SetTenantKeyRequest, Tenant, TenantDetails,
     TenantLogin, Tenants, is_former,
 };
-use coffer_client::{Error, ErrorKind};
 use coffer_proto::message;
 use serde_json::json;
 
@@ -150,9 +149,8 @@ async fn with_details(tenants: &Tenants, tenant: Tenant) -> TenantDetails {
 
 /// Names the databases that these patterns would convert, and on a terminal asks. Returns whether to go on.
 async fn approve(cx: &mut Context, patterns: &[String], conversion: &Conversion) -> Result<bool, Failure> {
-    let matching = cx.client.tenants().match_databases(patterns).await;
+    let matching = cx.client.tenants().match_databases(patterns).await?;
     if conversion.dry_run {
-        let matching = matching?;
         let text = if matching.is_empty() {
             "no database would be converted".to_owned()
         } else {
@@ -161,14 +159,6 @@ async fn approve(cx: &mut Context, patterns: &[String], conversion: &Conversion)
         cx.output.print(text, &json!({ "databases": matching }))?;
         return Ok(false);
     }
-    let matching = match matching {
-        // A leader of release 0.2.0 can't check this in advance, and the change itself reports what is wrong with a
-        // pattern.
-        Err(error) if matches!(error, Error::BadAnswer(_)) || error.kind() == ErrorKind::Refused => {
-            Vec::new()
-        }
-        matching => matching?,
-    };
     // Scripts that were written before there was a question must not wait for an answer.
     if !matching.is_empty() && io::stdin().is_terminal() {
         confirm(

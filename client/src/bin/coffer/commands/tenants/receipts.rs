@@ -18,10 +18,7 @@ pub(super) async fn print(cx: &mut Context, name: &str) -> Result<(), Failure> {
 pub(super) async fn print_key(cx: &mut Context) -> Result<(), Failure> {
     let key = cx.client.tenants().policy().await?.receipt_public_key;
     if key.is_empty() {
-        return Err(Failure::Refused(
-            "the replica set makes this key once it has a tenant, and all members run release 0.3.0"
-                .to_owned(),
-        ));
+        return Err(Failure::Refused("the replica set makes this key once it has a tenant".to_owned()));
     }
     Ok(cx.output.print(key.trim_end(), &json!({ "public_key": key }))?)
 }
