@@ -58,6 +58,7 @@ mod scale;
 mod search_tools;
 mod shell;
 mod slow_followers;
+mod stop_all_upgrade;
 mod tenants;
 mod tls;
 mod wrong_directory;

@@ -30,7 +30,8 @@ async fn data_of_every_release_opens_whole() -> anyhow::Result<()> {
     let mut releases = 0;
     for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/released"))? {
         let folder = entry?.path();
-        if folder.is_dir() {
+        // `sets` has the replica sets of `stop_all_upgrade.rs`.
+        if folder.is_dir() && !folder.ends_with("sets") {
             opens(&folder).await.with_context(|| format!("the data of {}", folder.display()))?;
             releases += 1;
         }
