@@ -1,4 +1,4 @@
-//! A rolling upgrade from a release, with TLS and under load. `make upgrade` runs it.
+//! Rolling upgrades from the previous release and back, with TLS and under load. `make upgrade` runs them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
 use bson::doc;
-use coffer_client::tenants::{CreateTenantRequest, is_erased};
+use coffer_client::tenants::CreateTenantRequest;
 use coffer_client::{Client, CountOptions, Isolation};
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
@@ -16,87 +16,69 @@ use coffer_testkit::seeded;
 use tonic::Code;
 
 use super::thief::{Guise, Thief};
-use super::{SOON, nothing_failed, restart, run};
-use crate::tenants::erasure::{until_pending, verify_receipt};
-use crate::tenants::{set_rule, until_details};
+use super::{SOON, keys_required, nothing_failed, restart, run};
 
 /// The databases of each transaction.
 const DATABASES: [&str; 2] = ["north", "south"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
+#[ignore = "needs the programs of the previous release in COFFER_RELEASED_BIN_DIR"]
 async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> anyhow::Result<()> {
-    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
-    let released = Binaries::in_dir(Path::new(&dir))?;
-    let current = Binaries::find()?;
+    let (released, current) = (released_programs()?, Binaries::find()?);
     let mut cluster = ClusterBuilder::new("upgrade").programs(released.clone()).start_secured().await?;
-    let store = cluster.folder().join("store").display().to_string();
-    std::fs::create_dir(&store)?;
-    run(&cluster, &["backup", "set", "--to", &store]).await?;
+    until_in_force(&cluster, Features::PREVIOUS).await?;
+    keys_required(&cluster).await?;
+    set_store(&cluster).await?;
     let cluster_id = cluster.member(1).status().await?.cluster_id;
     let thief = Thief::new(&cluster, &cluster_id, 3, Guise::WithOwnKey)?;
-    // A released leader refuses transactions until it has heard from every member.
-    for leader in cluster.ids() {
-        cluster.client()?.admin().transfer_leader(Some(leader)).await?;
-        cluster.wait_converged(SOON).await?;
-    }
+    commit(&cluster.client()?, 0).await?;
     let stop = Arc::new(AtomicBool::new(false));
-    // The first releases have none.
-    let has_transactions = commit(&cluster.client()?, 0).await.is_ok();
-    let client = cluster.client()?;
-    let stopped = stop.clone();
-    let transactions = has_transactions.then(|| tokio::spawn(keep_committing(client, stopped)));
-    let load =
-        Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded());
+    let transactions = tokio::spawn(keep_committing(cluster.client()?, stop.clone()));
+    let load = start_load(&cluster)?;
 
     // The first member is downgraded once, as after a trial.
     for (id, programs) in [(1, &current), (1, &released), (1, &current), (2, &current), (3, &current)] {
-        let refused = thief.read_log(cluster.member(2)).await?;
-        eprintln!("a certificate alone reads the log of member 2: {}", refused.is_none());
         restart(&mut cluster, id, |member| member.set_program(programs.cofferd.clone())).await?;
         for leader in cluster.ids() {
             cluster.client()?.admin().transfer_leader(Some(leader)).await?;
             load.progress(200, SOON).await?;
-            run(&cluster, &["backup", "flush"]).await?;
+            // The command lines of both releases work with the leaders of both.
+            for coffer in [&released.coffer, &current.coffer] {
+                cluster.cli().program(coffer.clone()).run(&["backup", "flush"]).await?.succeeded()?;
+            }
         }
     }
-    keys_required(&cluster).await?;
+    until_in_force(&cluster, Features::OWN).await?;
     convert(&cluster).await?;
     for member in [1, 2].map(|id| cluster.member(id)) {
         let refused = thief.read_log(member).await?;
         ensure!(refused.is_some_and(|status| status.code() == Code::PermissionDenied));
     }
     stop.store(true, Ordering::Relaxed);
-    let committed = match transactions {
-        Some(transactions) => transactions.await??,
-        None => 0,
-    };
+    let committed = transactions.await??;
     eprintln!("{committed} transactions, and none failed");
     commit(&cluster.client()?, committed).await?;
-    for database in DATABASES {
-        let commits = cluster.client()?.database(database).collection("commits");
-        ensure!(commits.count(&doc! {}, CountOptions::default()).await?.count == committed + 1);
-    }
+    has_commits(&cluster, committed + 1).await?;
     nothing_failed(&mut cluster, load).await?;
     run(&cluster, &["backup", "verify"]).await?;
     cluster.finish()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
-async fn members_of_both_releases_send_each_other_snapshots() -> anyhow::Result<()> {
-    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
-    let builder = ClusterBuilder::new("mixed-snapshots")
-        .programs(Binaries::in_dir(Path::new(&dir))?)
-        .settings(|settings| {
-            settings.text("storage.max_log_size", "32MiB").text("storage.max_replay_size", "8MiB");
-        });
+#[ignore = "needs the programs of the previous release in COFFER_RELEASED_BIN_DIR"]
+async fn members_of_both_releases_send_each_other_copies() -> anyhow::Result<()> {
+    let builder = ClusterBuilder::new("mixed-copies").programs(released_programs()?).settings(|settings| {
+        settings.text("storage.max_log_size", "32MiB").text("storage.max_replay_size", "8MiB");
+    });
     let mut cluster = builder.start_secured().await?;
+    until_in_force(&cluster, Features::PREVIOUS).await?;
     let current = Binaries::find()?;
     restart(&mut cluster, 1, |member| member.set_program(current.cofferd.clone())).await?;
     let client = cluster.client()?;
+    // Only member 1 runs today's program: it sends the first copy, and receives the second.
     for (leader, absent) in [(1, 3), (2, 1)] {
         client.admin().transfer_leader(Some(leader)).await?;
+        let generation = cluster.member(absent).status().await?.generation;
         cluster.member_mut(absent).kill();
         let had = cluster.member(leader).status().await?.last_log_index;
         let collection = client.database("shop").collection("c");
@@ -104,152 +86,141 @@ async fn members_of_both_releases_send_each_other_snapshots() -> anyhow::Result<
             collection.insert_one(doc! { "text": "x".repeat(200_000) }).await?;
         }
         cluster.member_mut(absent).start()?;
-        cluster.wait_converged(SOON).await?;
         invariants::hashes_agree(&mut cluster, "shop", SOON).await?;
-        ensure!(cluster.member(absent).output().contains("snapshot received"));
-    }
-    // Releases before 0.3.0 lack the call for copies, which the new member tries first.
-    if cluster.member(2).status().await?.version == "0.3.0" {
-        let access_log =
-            std::fs::read_to_string(cluster.member(2).data_dir().join("audit-access/audit-00000001.jsonl"))?;
-        ensure!(
-            !access_log.contains("call_refused"),
-            "the new member made a call that the release lacks: {access_log}"
-        );
+        let has_copy = cluster.member(absent).status().await?.generation > generation;
+        ensure!(has_copy, "member {absent} has caught up without a copy");
     }
     cluster.finish()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
+#[ignore = "needs the programs of the previous release in COFFER_RELEASED_BIN_DIR"]
 async fn an_upgrade_that_holds_the_release_goes_back_with_all_data() -> anyhow::Result<()> {
-    /// Older programs refuse an option that they don't know, so it is not in the configuration file.
-    const HOLD: &str = "COFFER_CLUSTER__HOLD_RELEASE";
-    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
-    let released = Binaries::in_dir(Path::new(&dir))?;
-    let current = Binaries::find()?;
+    let (released, current) = (released_programs()?, Binaries::find()?);
     let mut cluster = ClusterBuilder::new("held").programs(released.clone()).start_secured().await?;
-    let release = cluster.member(1).status().await?.version;
-    if ["0.1.0", "0.2.0"].contains(&release.as_str()) {
-        eprintln!("release {release} can't be held");
-        return cluster.finish();
+    until_in_force(&cluster, Features::PREVIOUS).await?;
+    set_store(&cluster).await?;
+    let load = start_load(&cluster)?;
+    for member in cluster.members_mut() {
+        member
+            .configure(|settings| _ = settings.text("cluster.hold_release", Features::PREVIOUS.release()))?;
     }
-    let store = cluster.folder().join("store").display().to_string();
-    std::fs::create_dir(&store)?;
-    run(&cluster, &["backup", "set", "--to", &store]).await?;
-    let load =
-        Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded());
-    let upgrade = async |cluster: &mut Cluster| {
-        for id in cluster.ids() {
-            restart(cluster, id, |member| {
-                member.set_program(current.cofferd.clone());
-                member.environment(HOLD, &release);
-            })
-            .await?;
-        }
-        anyhow::Ok(())
-    };
-    upgrade(&mut cluster).await?;
-    commit(&cluster.client()?, 0).await?;
-    convert(&cluster).await?;
-    for (number, leader) in (1..).zip(cluster.ids()) {
-        cluster.client()?.admin().transfer_leader(Some(leader)).await?;
-        load.progress(200, SOON).await?;
-        commit(&cluster.client()?, number).await?;
-        ensure!(cluster.member(leader).status().await?.release_in_force == release);
-    }
-    run(&cluster, &["backup", "now"]).await?;
+    roll_out(&mut cluster, &current, &load).await?;
+    work_and_go_back(&mut cluster, &released, &load).await?;
 
-    for id in cluster.ids() {
-        restart(&mut cluster, id, |member| {
-            member.set_program(released.cofferd.clone());
-            member.set_environment(Vec::new());
-        })
-        .await?;
-        load.progress(100, SOON).await?;
-    }
-    ensure!(cluster.member(1).status().await?.version == release);
-    for database in DATABASES {
-        let commits = cluster.client()?.database(database).collection("commits");
-        ensure!(commits.count(&doc! {}, CountOptions::default()).await?.count == 4);
-    }
-    run(&cluster, &["backup", "verify"]).await?;
-    nothing_failed(&mut cluster, load).await?;
-
-    upgrade(&mut cluster).await?;
-    if Features::OWN.release() == release {
-        eprintln!("no format has changed since release {release}, so the way back stays open");
-        return cluster.finish();
-    }
+    roll_out(&mut cluster, &current, &load).await?;
     ensure!(cluster.client()?.admin().finish_upgrade().await?.was_held);
-    cluster.wait_converged(SOON).await?;
-    ensure!(cluster.member(1).status().await?.release_in_force == env!("CARGO_PKG_VERSION"));
+    until_in_force(&cluster, Features::OWN).await?;
+    load.progress(100, SOON).await?;
+    nothing_failed(&mut cluster, load).await?;
 
     // There is no way back now.
     let member = cluster.member_mut(3);
     member.terminate()?;
     member.exited(SOON).await?;
     member.set_program(released.cofferd.clone());
-    member.set_environment(Vec::new());
     ensure!(member.start_refused(74, SOON).await?.contains("later release"));
     cluster.finish()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
-async fn both_releases_verify_each_others_receipts_and_the_ledger_finds_a_member_that_the_release_has_removed()
--> anyhow::Result<()> {
-    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
-    let released = Binaries::in_dir(Path::new(&dir))?;
-    let current = Binaries::find()?;
-    let mut cluster = ClusterBuilder::new("upgrade-receipts").programs(released.clone()).start().await?;
-    if cluster.member(1).status().await?.version != "0.3.0" {
-        eprintln!("only release 0.3.0 has receipts and no ledger");
-        return cluster.finish();
-    }
-    set_rule(&cluster).await?;
-    let client = cluster.client()?;
-    client.database("acme_shop").collection("c").insert_one(doc! {}).await?;
-    client.admin().remove_member(3).await?;
-    cluster.member_mut(3).kill();
-    cluster.forget(3);
-    client.tenants().erase("acme", Some(0)).await?;
-    until_details(&cluster, "acme", is_erased).await?;
-    verify_receipt(&cluster, &cluster.cli().program(current.coffer.clone())).await?.succeeded()?;
-
-    for id in cluster.ids() {
-        restart(&mut cluster, id, |member| member.set_program(current.cofferd.clone())).await?;
-    }
-    until_pending(&cluster, "acme", "member 3").await?;
-    let released_cli = cluster.cli().program(released.coffer.clone());
-    verify_receipt(&cluster, &released_cli).await?.ended_with(1)?;
-    let places = client.tenants().places(Some("acme")).await?;
-    let removed = places.iter().find(|place| place.member_id == 3).context("the ledger lacks member 3")?;
-    client.tenants().attest(&removed.id, "Operations", "wiped").await?;
-    until_details(&cluster, "acme", is_erased).await?;
-    let verified = verify_receipt(&cluster, &released_cli).await?.succeeded()?.stdout;
-    ensure!(verified.contains("lists as attested") && verified.contains("can't be known"), "{verified}");
+#[ignore = "needs the programs of the previous release in COFFER_RELEASED_BIN_DIR"]
+async fn a_new_set_that_holds_the_previous_release_can_go_to_it() -> anyhow::Result<()> {
+    let released = released_programs()?;
+    let builder = ClusterBuilder::new("founded-held").settings(|settings| {
+        settings.text("cluster.hold_release", Features::PREVIOUS.release());
+    });
+    let mut cluster = builder.start_secured().await?;
+    until_in_force(&cluster, Features::PREVIOUS).await?;
+    set_store(&cluster).await?;
+    let load = start_load(&cluster)?;
+    load.progress(100, SOON).await?;
+    work_and_go_back(&mut cluster, &released, &load).await?;
+    nothing_failed(&mut cluster, load).await?;
     cluster.finish()
 }
 
-/// Makes a tenant's of the load's database, and of one of the transactions'.
+fn released_programs() -> anyhow::Result<Binaries> {
+    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
+    Binaries::in_dir(Path::new(&dir))
+}
+
+fn start_load(cluster: &Cluster) -> anyhow::Result<Load> {
+    Ok(Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded()))
+}
+
+/// Turns on backups, into a new directory.
+async fn set_store(cluster: &Cluster) -> anyhow::Result<()> {
+    let store = cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    run(cluster, &["backup", "set", "--to", &store]).await
+}
+
+/// Waits until every member reports that the release of `features` is in force.
+async fn until_in_force(cluster: &Cluster, features: Features) -> anyhow::Result<()> {
+    let release = features.release();
+    wait_for(&format!("release {release} to be in force"), SOON, async || {
+        for member in cluster.members() {
+            let in_force = member.status().await.map_err(|error| format!("{error:#}"))?.release_in_force;
+            if in_force != release {
+                return Err(format!("member {} has {in_force} in force", member.id()));
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Restarts one member after another with `programs`, while `load` goes on.
+async fn roll_out(cluster: &mut Cluster, programs: &Binaries, load: &Load) -> anyhow::Result<()> {
+    for id in cluster.ids() {
+        restart(cluster, id, |member| member.set_program(programs.cofferd.clone())).await?;
+        load.progress(100, SOON).await?;
+    }
+    Ok(())
+}
+
+/// Has today's members, which hold the previous release, write transactions, a tenant and a backup. Then replaces them by
+/// the `released` programs, which must find the transactions and verify the backup.
+async fn work_and_go_back(cluster: &mut Cluster, released: &Binaries, load: &Load) -> anyhow::Result<()> {
+    commit(&cluster.client()?, 0).await?;
+    convert(cluster).await?;
+    for (number, leader) in (1..).zip(cluster.ids()) {
+        cluster.client()?.admin().transfer_leader(Some(leader)).await?;
+        load.progress(200, SOON).await?;
+        commit(&cluster.client()?, number).await?;
+        ensure!(cluster.member(leader).status().await?.release_in_force == Features::PREVIOUS.release());
+    }
+    run(cluster, &["backup", "now"]).await?;
+
+    roll_out(cluster, released, load).await?;
+    has_commits(cluster, 4).await?;
+    run(cluster, &["backup", "verify"]).await
+}
+
+/// Creates a tenant that takes over the load's database, and one of the transactions' databases.
 async fn convert(cluster: &Cluster) -> anyhow::Result<()> {
     let key =
         cluster.kms().admin().create(&coffer_keyring::kms::Region::parse("ap-south-1")?, false)?.to_string();
     let databases = vec![LoadOptions::default().database, DATABASES[0].to_owned()];
     run(cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
-    // The release's `coffer` has no tenants, and members refuse them until the new release is in force.
     let tenants = cluster.client()?.tenants();
-    let request = CreateTenantRequest { name: "acme".into(), key, databases, login: None };
-    wait_for("a tenant", SOON, async || {
-        tenants.create(request.clone()).await.map_err(|error| error.to_string())
-    })
-    .await?;
+    tenants.create(CreateTenantRequest { name: "acme".into(), key, databases, login: None }).await?;
     wait_for("the conversion", SOON, async || match tenants.list("acme").await {
         Ok(found) if found[0].converted_ms > 0 && found[0].databases.len() == 2 => Ok(()),
         other => Err(format!("{other:?}")),
     })
     .await
+}
+
+/// Checks that each of the transactions' databases has the documents of `expected` transactions.
+async fn has_commits(cluster: &Cluster, expected: u64) -> anyhow::Result<()> {
+    for database in DATABASES {
+        let commits = cluster.client()?.database(database).collection("commits");
+        let found = commits.count(&doc! {}, CountOptions::default()).await?.count;
+        ensure!(found == expected, "{database} has {found} of {expected} transactions");
+    }
+    Ok(())
 }
 
 async fn commit(client: &Client, number: u64) -> coffer_client::Result<()> {
@@ -274,17 +245,4 @@ async fn keep_committing(client: Client, stop: Arc<AtomicBool>) -> anyhow::Resul
         number += 1;
     }
     Ok(number)
-}
-
-/// Waits until all members refuse a certificate alone. Each logs that once, maybe as a member of the release.
-async fn keys_required(cluster: &Cluster) -> anyhow::Result<()> {
-    let says_so = |log: &std::path::PathBuf| {
-        std::fs::read_to_string(log)
-            .is_ok_and(|log| log.contains("peers must show that they can use the customer key"))
-    };
-    wait_for("all members to require keys of their peers", SOON, async || {
-        let lenient = cluster.members().iter().find(|member| !member.logs().iter().any(says_so));
-        lenient.map_or(Ok(()), |member| Err(member.log_tail()))
-    })
-    .await
 }
