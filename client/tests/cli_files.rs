@@ -266,8 +266,15 @@ async fn files_are_imported_as_people_save_them() {
         (latin(json_lines), &[][..], "--encoding windows-1252"),
         (latin(table), csv, "--encoding windows-1252"),
         (table.into(), &[], "--type csv --headerline"),
-        (b"PK\x03\x04\x14\0\0\0".to_vec(), &[], "UTF-8 CSV"),
-        (doc! { "_id": 1 }.to_vec().unwrap(), &[], "bsondump"),
+        (b"PK\x03\x04\x14\0\0\0".to_vec(), &[], "expected JSON text"),
+        (b"PK\x03\x04\x14\0\0\0\n1\n".to_vec(), csv, "not text"),
+        (b"%PDF-1.4\n1 0 obj\n\xe2\xe3\xcf\xd3\n".to_vec(), csv, "line 3 is not UTF-8"),
+        (doc! { "_id": 1 }.to_vec().unwrap(), &[], "expected JSON text"),
+        (doc! { "_id": 1 }.to_vec().unwrap(), csv, "not text"),
+        (utf16(json_lines)[2..].to_vec(), &[], "line 1 column 2"),
+        (utf16("a,b\n1,2\n")[2..].to_vec(), csv, "not text"),
+        (utf16("a,b\n1,2\n")[2..].to_vec(), &["--type", "csv", "--fields", "a,b"], "not text"),
+        (b"a,b\nx,y,z\nu,v,w\n".to_vec(), csv, "cannot tell whether the header is line 1"),
         (b"[{_id: 1}]".to_vec(), &[], "line 1"),
         (table.into(), &["--type", "csv"], "--headerline"),
         (table.into(), &["--headerline"], "--type csv"),
@@ -277,6 +284,9 @@ async fn files_are_imported_as_people_save_them() {
         assert_eq!((stored, output.status.code()), (vec![], Some(2)), "{output:?}");
         assert!(text(&output.stderr).contains(why), "{why}: {}", text(&output.stderr));
     }
+    let (stored, output) = import(format!("Account:,X\r\nPeriod:,May\r\n{table}").as_bytes(), csv).await;
+    assert_eq!(stored, expected);
+    assert!(output.status.success() && text(&output.stderr).contains("skipped lines 1 to 2"), "{output:?}");
     let (stored, output) = import(br#"{"_id": 1, "a": "cut \ud83d"}"#, &[]).await;
     assert_eq!(stored, [doc! { "_id": 1, "a": "cut \u{fffd}" }]);
     assert!(output.status.success() && text(&output.stderr).contains("by U+FFFD in"), "{output:?}");

@@ -1,5 +1,6 @@
 //! Text tables and number formats.
 
+use bytesize::ByteSize;
 use coffer_keyring::Timestamp;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use comfy_table::{CellAlignment, Table};
@@ -42,17 +43,7 @@ pub fn counted(count: u64, thing: &str) -> String {
 
 /// Bytes in a readable unit: 1.5 MiB.
 pub fn bytes(number: u64) -> String {
-    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    if number < 1024 {
-        return format!("{number} B");
-    }
-    let mut value = number as f64 / 1024.0;
-    let mut unit = 0;
-    while value >= 1023.95 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    format!("{value:.1} {}", UNITS[unit])
+    ByteSize(number).display().iec().to_string()
 }
 
 /// A time span in its two largest units: 2h 5m.
@@ -103,7 +94,7 @@ mod tests {
         assert_eq!([0, 999, 1000, 7910, 1_234_567].map(grouped), ["0", "999", "1,000", "7,910", "1,234,567"]);
         assert_eq!(
             [0, 1023, 1536, 1024 * 1024 - 1, 5 << 30, u64::MAX].map(bytes),
-            ["0 B", "1023 B", "1.5 KiB", "1.0 MiB", "5.0 GiB", "16384.0 PiB"]
+            ["0 B", "1023 B", "1.5 KiB", "1.0 MiB", "5.0 GiB", "16.0 EiB"]
         );
         assert_eq!([0, 1, 7910].map(documents), ["0 documents", "1 document", "7,910 documents"]);
         assert_eq!([5, 65, 7500, 200_000].map(span), ["5s", "1m 5s", "2h 5m", "2d 7h"]);

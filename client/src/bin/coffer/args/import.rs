@@ -25,7 +25,7 @@ become numbers, unless that would lose digits: 01067 stays a string.";
 pub enum FileType {
     /// Extended JSON: an array of documents, or one document after another.
     Json,
-    /// Comma-separated values. Semicolons, tabs and bars are detected from the header.
+    /// Comma-separated values. Semicolons, tabs and bars are detected from the first lines.
     Csv,
     /// Tab-separated values.
     Tsv,
@@ -82,8 +82,8 @@ pub struct Import {
     /// The format of the file.
     #[arg(long = "type", value_name = "TYPE", value_enum, default_value = "json")]
     pub file_type: FileType,
-    /// Read the column names from the first line.
-    #[arg(long, alias = "header-line", conflicts_with = "fields")]
+    /// Read the column names from the first line, or from the line below a title.
+    #[arg(long, conflicts_with = "fields")]
     pub headerline: bool,
     /// The column names, separated by commas, or @FILE with one name per line. Dots create nested documents.
     #[arg(long, value_name = "NAMES")]
@@ -98,7 +98,7 @@ pub struct Import {
     #[arg(long)]
     #[allow(rustdoc::broken_intra_doc_links, reason = "it is the text of --help")]
     pub array_columns: bool,
-    /// The column separator [default: detected from the header].
+    /// The column separator [default: detected from the first lines].
     #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
     pub delimiter: Option<u8>,
     /// The character encoding of a file that is not Unicode, such as windows-1252, iso-8859-2, shift_jis or gb18030.

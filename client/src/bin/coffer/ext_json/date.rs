@@ -1,6 +1,8 @@
 //! Dates in extended JSON.
 
 use bson::{Bson, DateTime};
+use jiff::civil;
+use jiff::fmt::temporal::Pieces;
 
 /// The accepted forms.
 pub const FORM: &str = r#"{"$date": "2023-11-14T22:13:20Z"}, with a time zone, or {"$date": {"$numberLong": "milliseconds since 1970"}}"#;
@@ -19,21 +21,13 @@ pub fn parse(value: &Bson) -> Result<DateTime, String> {
     .ok_or_else(|| format!("$date must be written as {FORM}"))
 }
 
-/// RFC 3339, or the form of older tools: `+0100` as the zone, and no seconds if they are 0.
+/// Parses a date and time of ISO 8601 that has a zone. That includes RFC 3339, and the `+0100` of older tools.
 pub fn moment(text: &str) -> Option<DateTime> {
-    if let Ok(date) = DateTime::parse_rfc3339_str(text) {
-        return Some(date);
-    }
-    let (date, time) = text.split_once(['T', 't', ' '])?;
-    let zone = time.find(['Z', 'z', '+', '-'])?;
-    let (clock, zone) = time.split_at(zone);
-    let seconds = if clock.len() == 5 { ":00" } else { "" };
-    let zone = match zone.len() {
-        3 => format!("{zone}:00"),
-        5 if zone.is_char_boundary(3) => format!("{}:{}", &zone[..3], &zone[3..]),
-        _ => zone.to_owned(),
-    };
-    DateTime::parse_rfc3339_str(format!("{date}T{clock}{seconds}{zone}")).ok()
+    // `jiff::Timestamp` ends a day before the year 9999 does, and exports contain that day.
+    let pieces = Pieces::parse(text).ok()?;
+    let local = pieces.date().to_datetime(pieces.time()?).duration_since(civil::date(1970, 1, 1).into());
+    let millis = local.as_nanos() / 1_000_000 - i128::from(pieces.to_numeric_offset()?.seconds()) * 1000;
+    millis.try_into().ok().map(DateTime::from_millis)
 }
 
 #[cfg(test)]
@@ -55,6 +49,8 @@ mod tests {
             assert_eq!(moment(text), Some(expected), "{text}");
         }
         assert_eq!(moment("2023-11-14T22:13Z"), Some(DateTime::from_millis(1_699_999_980_000)));
+        assert_eq!(moment("9999-12-31T23:59:59.999Z"), Some(DateTime::from_millis(253_402_300_799_999)));
+        assert_eq!(moment("0001-01-01T00:00:00Z"), Some(DateTime::from_millis(-62_135_596_800_000)));
         // Without a zone, the moment is ambiguous.
         for text in
             ["", "2023-11-14", "2023-11-14T22:13:20", "14.11.2023 22:13Z", "2023-02-30T00:00:00Z", "T+é0é"]

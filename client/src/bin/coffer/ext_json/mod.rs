@@ -5,17 +5,17 @@
 //! - Nothing is dropped silently: a duplicate name in an object is an error, as on the members.
 //! - Canonical output is read back as the same document, with the same types.
 
-mod advice;
 pub mod date;
 mod print;
 mod read;
+mod surrogates;
 mod typed;
 
 use bson::Document;
 
-pub use self::advice::{explain_start, shorthand, without_half_pairs};
 pub use self::print::{to_line, to_value};
 pub use self::read::{Parsed, Use};
+pub use self::surrogates::without_half_pairs;
 pub use self::typed::decimal;
 use crate::failure::Failure;
 
@@ -68,7 +68,7 @@ pub fn parse_array(what: &str, text: &str) -> Result<Vec<Document>, Failure> {
 /// Parses exactly one JSON value.
 ///
 /// # Errors
-/// Says what is wrong and where, with a correction if known.
+/// Says what is wrong and where.
 pub fn parse(text: &str, purpose: Use) -> Result<Parsed, String> {
     let mut values = read::all(text, purpose);
     let value = values.next().ok_or("it is empty")??;

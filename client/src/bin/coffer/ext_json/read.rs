@@ -5,7 +5,6 @@ use std::fmt;
 use bson::{Bson, Document};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use super::advice::explain;
 use super::typed::{is_type, old_pattern, typed};
 
 /// The purpose of a text, which decides what `$regex` means.
@@ -50,7 +49,10 @@ pub fn all(text: &str, purpose: Use) -> impl Iterator<Item = Result<Parsed, Stri
         }
         let parsed = Top(purpose).deserialize(&mut deserializer);
         ended = parsed.is_err();
-        Some(parsed.map_err(|error| explain(&error, text)))
+        // An error of data is about a value in well-formed JSON.
+        Some(parsed.map_err(|error| {
+            if error.is_data() { error.to_string() } else { format!("invalid JSON ({error})") }
+        }))
     })
 }
 

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bson::spec::BinarySubtype;
 use bson::{Binary, Bson, DateTime, Document};
+use data_encoding::BASE32_NOPAD;
 
 use super::layout::{Dialect, Layout};
 use crate::ext_json::date::moment;
@@ -133,7 +134,9 @@ impl Column {
                     .map_err(|why| format!("{why}, in the column '{}'", self.name));
             }
             Kind::Base64 => STANDARD.decode(trimmed).ok().map(binary).ok_or("base64"),
-            Kind::Base32 => base32(trimmed).map(binary).ok_or("base32"),
+            Kind::Base32 => {
+                BASE32_NOPAD.decode(trimmed.trim_end_matches('=').as_bytes()).ok().map(binary).ok_or("base32")
+            }
             Kind::Hex => hex::decode(trimmed).ok().map(binary).ok_or("pairs of hexadecimal digits"),
         };
         value.map_err(not)
@@ -142,28 +145,6 @@ impl Column {
 
 fn binary(bytes: Vec<u8>) -> Bson {
     Binary { subtype: BinarySubtype::Generic, bytes }.into()
-}
-
-/// Decodes base32 (RFC 4648), with or without padding.
-fn base32(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(text.len() * 5 / 8);
-    let mut bits = 0_u32;
-    let mut count = 0;
-    for digit in text.trim_end_matches('=').bytes() {
-        let value = match digit {
-            b'A'..=b'Z' => digit - b'A',
-            b'2'..=b'7' => digit - b'2' + 26,
-            _ => return None,
-        };
-        (bits, count) = (bits << 5 | u32::from(value), count + 5);
-        if count >= 8 {
-            count -= 8;
-            bytes.push((bits >> count) as u8);
-            bits &= (1 << count) - 1;
-        }
-    }
-    // The remaining bits must be zero, and fewer than a digit.
-    (bits == 0 && count < 5).then_some(bytes)
 }
 
 /// A cell without a type: a number or a string.
@@ -283,12 +264,14 @@ mod tests {
             ("a.binary(hex)", "00ff", binary(vec![0, 255])),
             ("a.binary(base64)", "AP8=", binary(vec![0, 255])),
             ("a.binary(base32)", "AD7Q====", binary(vec![0, 255])),
+            ("a.binary(base32)", "AD7Q", binary(vec![0, 255])),
         ] {
             assert_eq!(read(column, text), Ok(expected), "{column}");
         }
         for (column, text, why) in [
             ("a.int32()", "2147483648", "expected a 32-bit integer in the column 'a'"),
             ("a.double()", "1,5", "a decimal number"),
+            ("a.binary(base32)", "AD7R", "base32"),
             ("a.boolean()", "yes", "true or false"),
             ("a.int32()", "", "a 32-bit integer"),
             ("a.decimal()", "", "a number"),

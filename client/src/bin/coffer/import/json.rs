@@ -2,17 +2,15 @@
 //!
 //! Invariant: a valid value that is not a document is reported, and reading continues.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read};
-use std::rc::Rc;
 
 use serde::de::DeserializeSeed;
-use serde_json::error::Category;
 use serde_json::value::RawValue;
 
 use super::pointer::Walk;
 use super::reader::{Entry, Take};
-use crate::ext_json::{Parsed, Use, explain_start, parse, without_half_pairs};
+use crate::ext_json::{Parsed, Use, parse, without_half_pairs};
 
 /// Largest value: several times the largest document as text. Beyond it, a bracket or a quote is probably missing.
 const MAX_VALUE: u64 = 256 * 1024 * 1024;
@@ -25,16 +23,18 @@ const BUFFER: usize = 64 * 1024;
 /// # Errors
 /// Says where the text is invalid JSON.
 pub fn read(source: impl Read, steps: Option<&[String]>, take: Take<'_>) -> Result<(), String> {
-    let recent = Recent::default();
+    let value_bytes = Cell::new(0);
     // The size limit does not apply to what precedes the array.
     let limit = if steps.is_some() { u64::MAX } else { MAX_VALUE };
-    let mut source = BufReader::with_capacity(BUFFER, Watched { source, limit, recent: recent.clone() });
+    let mut source = BufReader::with_capacity(BUFFER, Limited { source, limit, value_bytes: &value_bytes });
     let start = skip_space(&mut source).map_err(|error| error.to_string())?;
     if start.is_some_and(|start| !matches!(start, b'{' | b'[')) && steps.is_none() {
-        return Err(explain_start(&beginning(source)));
+        return Err(
+            "expected JSON text that starts with { or [; for a table, add --type csv --headerline".to_owned()
+        );
     }
     let mut sink = |text: &str| {
-        recent.0.bytes.set(0);
+        value_bytes.set(0);
         take(entry(text))
     };
     let mut deserializer = serde_json::Deserializer::from_reader(source);
@@ -47,7 +47,12 @@ pub fn read(source: impl Read, steps: Option<&[String]>, take: Take<'_>) -> Resu
             .into_iter::<Box<RawValue>>()
             .try_for_each(|value| sink(value?.get()).map_err(serde::de::Error::custom))
     };
-    read.map_err(|error| recent.explain(&error))
+    read.map_err(|error| match error.to_string() {
+        said if error.is_syntax() && said.contains("unicode code point") => {
+            format!("{said}: the file is not UTF-8; specify its encoding, such as --encoding windows-1252")
+        }
+        said => said,
+    })
 }
 
 /// Handles one value of a file.
@@ -74,64 +79,25 @@ fn skip_space(source: &mut impl BufRead) -> io::Result<Option<u8>> {
     }
 }
 
-/// Enough text to guess its format. A source may return a few bytes per read.
-fn beginning(source: impl Read) -> String {
-    let mut bytes = Vec::new();
-    // After a read error, the text so far is used.
-    let _ = source.take(200).read_to_end(&mut bytes);
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// The last text that was read, to explain errors.
-#[derive(Clone, Debug, Default)]
-struct Recent(Rc<Last>);
-
-#[derive(Debug, Default)]
-struct Last {
-    /// Bytes since the last value.
-    bytes: Cell<u64>,
-    buffer: RefCell<Vec<u8>>,
-}
-
-impl Recent {
-    fn explain(&self, error: &serde_json::Error) -> String {
-        let said = error.to_string();
-        match error.classify() {
-            Category::Syntax if said.contains("unicode code point") => {
-                format!(
-                    "{said}: the file is not UTF-8; specify its encoding, such as --encoding windows-1252"
-                )
-            }
-            Category::Syntax => {
-                let advice = crate::ext_json::shorthand(&String::from_utf8_lossy(&self.0.buffer.borrow()));
-                format!("{said}{}{}", if advice.is_some() { "; " } else { "" }, advice.unwrap_or_default())
-            }
-            Category::Io | Category::Data | Category::Eof => said,
-        }
-    }
-}
-
-struct Watched<R> {
+/// Fails once a single value is longer than `limit` bytes.
+struct Limited<'a, R> {
     source: R,
     limit: u64,
-    recent: Recent,
+    /// The bytes read since the end of the last value.
+    value_bytes: &'a Cell<u64>,
 }
 
-impl<R: Read> Read for Watched<R> {
+impl<R: Read> Read for Limited<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.source.read(buffer)?;
-        let Last { bytes, buffer: last } = &*self.recent.0;
-        bytes.set(bytes.get() + read as u64);
-        if bytes.get() > self.limit {
+        self.value_bytes.update(|bytes| bytes + read as u64);
+        if self.value_bytes.get() > self.limit {
             return Err(io::Error::other(format!(
                 "a value exceeds {} bytes: it may lack a bracket or a quote, or the documents are in a \
                  nested array, which --pointer selects",
                 self.limit
             )));
         }
-        let mut last = last.borrow_mut();
-        last.clear();
-        last.extend_from_slice(&buffer[..read]);
         Ok(read)
     }
 }
@@ -196,8 +162,8 @@ mod tests {
         for (text, why) in [
             ("{\"a\": 1}\n{\"b\"", "line 2"),
             ("[{\"a\": 1}", "line 1"),
-            ("{\"a\": 1}\n{\"_id\": ObjectId(\"00\")}", r#"is written {"$oid": "…"}"#),
-            ("{\"a\": 1}\n{\"b\": NaN}", r#"is written {"$numberDouble": "NaN"}"#),
+            ("{\"a\": 1}\n{\"_id\": ObjectId(\"00\")}", "expected value at line 2 column 9"),
+            ("{\"a\": 1}\n{\"b\": NaN}", "expected value at line 2 column 7"),
         ] {
             let (found, _, error) = read_all(text, None);
             assert_eq!(found, [doc! { "a": 1 }]);

@@ -16,3 +16,4 @@ pub mod reader;
 mod records;
 pub mod table;
 pub mod tally;
+mod title;

@@ -1,14 +1,19 @@
-//! Splits the text of a table into rows and cells.
+//! Reads the rows of a table with the crate `csv`.
 //!
-//! Quotes follow RFC 4180. The crate `csv` accepts every quote that doesn't, and so drops characters or swallows rows
-//! without a word. Here such a quote is text in a table with tabs, where most programs don't quote, and an error elsewhere.
+//! `csv` accepts every quote, and so can drop characters or swallow rows without an error. Each value is therefore compared with
+//! its text. A quote that breaks RFC 4180 is text in a table with tabs, where most programs don't quote, and an error elsewhere.
 
-use std::io::{ErrorKind, Read};
+use std::collections::VecDeque;
+use std::io::{self, BufRead, Read};
+use std::ops::Range;
+
+use csv::{ByteRecord, ReaderBuilder};
 
 /// Longest row: twice the largest document.
 const MAX_ROW_BYTES: usize = 32 << 20;
 
-const READ_BYTES: usize = 64 << 10;
+/// Most spaces that are ignored after a closing quote.
+const MAX_SPACES: usize = 1000;
 
 /// What a person should do about a quote within a quoted value.
 const STRAY_QUOTE: &str =
@@ -17,240 +22,189 @@ const STRAY_QUOTE: &str =
 /// A row.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The line on which it starts; the first is 1.
+    /// The line on which the row starts; the first is 1.
     pub line: u64,
-    /// Its values.
+    /// The row's values.
     pub cells: Vec<String>,
-    /// Why they can't be trusted.
+    /// Why the values can't be trusted.
     pub fault: Option<&'static str>,
 }
 
-/// How a value that starts with a quote goes on.
-enum Quoted {
-    /// Its content, and the offset after it.
-    Closed(Vec<u8>, usize),
-    /// A single quote at this offset is not its end.
-    Stray(usize),
-    Unclosed,
-}
-
-/// Reads rows. Offsets count from the start of the current row.
+/// Reads rows.
 pub struct Records<R> {
-    source: R,
-    text: Vec<u8>,
-    start: usize,
+    reader: csv::Reader<Lines<R>>,
+    /// The line after the last row.
     line: u64,
-    /// The separator of values.
-    pub delimiter: u8,
-    /// Whether spaces around values are no part of them.
+    /// Whether the last row ended with a CR, so that an LF after the row ends no further line.
+    is_after_cr: bool,
+    delimiter: u8,
+    /// Whether spaces around values are dropped.
     pub is_padded: bool,
 }
 
-impl<R: Read> Records<R> {
-    /// Rows with commas.
-    pub fn new(source: R) -> Self {
-        Self { source, text: Vec::new(), start: 0, line: 1, delimiter: b',', is_padded: false }
+/// A part of a row's text that `csv` has misread.
+enum Misread {
+    /// Spaces before an opening quote.
+    Spaces(Range<usize>),
+    /// The value at this offset has a quote that is not doubled.
+    Stray(usize),
+    /// The value at this offset runs on beyond its line, or to the end of the text.
+    Unclosed(usize),
+}
+
+impl<R: BufRead> Records<R> {
+    /// Reads the rows of `source`, whose values `delimiter` separates.
+    pub fn new(source: R, delimiter: u8, is_padded: bool) -> Self {
+        let lines = Lines { source, again: VecDeque::new(), row: Vec::new() };
+        let reader =
+            ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(lines);
+        Self { reader, line: 1, is_after_cr: false, delimiter, is_padded }
     }
 
-    /// The next lines, without their ends and without consuming them, until one is not `wanted`, or there are `most`.
-    ///
-    /// # Errors
-    /// The text can't be read.
-    pub fn peek_lines(
-        &mut self,
-        most: usize,
-        wanted: impl Fn(&[u8]) -> bool,
-    ) -> Result<Vec<Vec<u8>>, String> {
-        let mut lines = Vec::<Vec<u8>>::new();
-        let mut at = 0;
-        while lines.len() < most && lines.last().is_none_or(|line| wanted(line)) && self.byte(at)?.is_some() {
-            let end = self.until(at, |_| false)?;
-            lines.push(self.slice(at, end).to_vec());
-            at = self.after_line_end(end)?;
-        }
-        Ok(lines)
+    /// The separator of values.
+    pub fn delimiter(&self) -> u8 {
+        self.delimiter
     }
 
-    /// Consumes a line.
+    /// The next row that has a value.
     ///
     /// # Errors
-    /// The text can't be read.
-    pub fn skip_line(&mut self) -> Result<(), String> {
-        let end = self.until(0, |_| false)?;
-        self.consume(end)
-    }
-
-    /// The next row that is not an empty line.
-    ///
-    /// # Errors
-    /// The text can't be read, or it is unknown where the row ends.
+    /// The text can't be read, a row is too long, or a quote is not closed.
     pub fn next(&mut self) -> Result<Option<Record>, String> {
-        while matches!(self.byte(0)?, Some(b'\r' | b'\n')) {
-            self.consume(0)?;
-        }
-        if self.byte(0)?.is_none() {
-            return Ok(None);
-        }
-        let mut record = Record { line: self.line, cells: Vec::new(), fault: None };
-        let mut at = 0;
+        let mut row = ByteRecord::new();
+        let mut fault = None;
         loop {
-            let (cell, end) = self.cell(at, &mut record.fault)?;
-            record.cells.push(String::from_utf8(cell).map_err(|_| {
-                let line = self.line_of(at);
-                format!("line {line} is not UTF-8: specify the encoding of the file, such as --encoding windows-1252")
-            })?);
-            if self.byte(end)? != Some(self.delimiter) {
-                return self.consume(end).map(|()| Some(record));
-            }
-            at = end + 1;
-        }
-    }
-
-    /// The next row, as column names. Spaces around a name mean nothing, even if they do around values.
-    ///
-    /// # Errors
-    /// As [`Records::next`].
-    pub fn next_header(&mut self) -> Result<Option<Record>, String> {
-        let is_padded = std::mem::replace(&mut self.is_padded, true);
-        let header = self.next();
-        self.is_padded = is_padded;
-        header
-    }
-
-    /// The value at `at`, and the offset after it.
-    fn cell(&mut self, at: usize, fault: &mut Option<&'static str>) -> Result<(Vec<u8>, usize), String> {
-        let delimiter = self.delimiter;
-        let open = if self.is_padded { self.after_spaces(at)? } else { at };
-        if fault.is_none() && self.byte(open)? == Some(b'"') {
-            match self.quoted(open + 1)? {
-                Quoted::Closed(value, end) => return Ok((value, end)),
-                _ if delimiter == b'\t' => {}
-                Quoted::Stray(quote) if self.line_of(quote) == self.line_of(open) => {
-                    *fault = Some(STRAY_QUOTE)
+            let has_row = self.reader.read_byte_record(&mut row).map_err(|error| error.to_string())?;
+            let mut text = std::mem::take(&mut self.reader.get_mut().row);
+            let start = text.iter().take_while(|byte| is_line_end(byte)).count();
+            let counted = usize::from(self.is_after_cr && text.starts_with(b"\n"));
+            let line_at = |at: usize| self.line + line_ends(&text[counted..at]);
+            let too_long = || format!("line {} is longer than {MAX_ROW_BYTES} bytes", line_at(start));
+            match self.values(&row, &text, start) {
+                Ok(_) if text.len() > MAX_ROW_BYTES => return Err(too_long()),
+                Ok(_) if !has_row => return Ok(None),
+                Ok(values) => {
+                    let line = line_at(start);
+                    let cells = values.into_iter().map(|value| String::from_utf8(value.to_vec()));
+                    let cells: Vec<_> = cells.collect::<Result<_, _>>().map_err(|_| not_utf8(line))?;
+                    (self.line, self.is_after_cr) = (line_at(text.len()), text.ends_with(b"\r"));
+                    if cells.iter().any(|cell| !cell.trim().is_empty()) {
+                        return Ok(Some(Record { line, cells, fault }));
+                    }
+                    continue;
                 }
-                Quoted::Stray(quote) => {
-                    let opened = self.line_of(open);
-                    let stray = self.line_of(quote);
-                    return Err(format!("unclosed quote in line {opened}, or in line {stray} {STRAY_QUOTE}"));
+                Err(Misread::Spaces(spaces)) => drop(text.drain(spaces)),
+                Err(Misread::Unclosed(at)) if self.delimiter != b'\t' => {
+                    return Err(format!("unclosed quote in line {}, or {STRAY_QUOTE}", line_at(at)));
                 }
-                Quoted::Unclosed => return Err(format!("unclosed quote in line {}", self.line_of(open))),
-            }
-        }
-        let end = self.until(open, |byte| byte == delimiter)?;
-        let value = self.slice(open, end);
-        Ok((if self.is_padded { value.trim_ascii() } else { value }.to_vec(), end))
-    }
-
-    fn quoted(&mut self, mut at: usize) -> Result<Quoted, String> {
-        let mut value = Vec::new();
-        let mut spans_lines = false;
-        while at < MAX_ROW_BYTES
-            && let Some(byte) = self.byte(at)?
-        {
-            match byte {
-                b'"' if self.byte(at + 1)? == Some(b'"') => at += 1,
-                b'"' => {
-                    let end = self.after_spaces(at + 1)?;
-                    let is_end =
-                        self.byte(end)?.is_none_or(|next| next == self.delimiter || is_line_end(next));
-                    return Ok(if is_end { Quoted::Closed(value, end) } else { Quoted::Stray(at) });
+                // The value is quoted as a whole, so that `csv` reads its quotes as text.
+                Err(Misread::Stray(at) | Misread::Unclosed(at)) => {
+                    let length =
+                        text[at..].iter().position(|byte| *byte == self.delimiter || is_line_end(byte));
+                    if length.is_none() && text.len() > MAX_ROW_BYTES {
+                        return Err(too_long());
+                    }
+                    let value = at..length.map_or(text.len(), |length| at + length);
+                    let cell = &text[value.clone()];
+                    let cell = quoted(if self.is_padded { cell.trim_ascii() } else { cell });
+                    text.splice(value, cell);
+                    fault = (self.delimiter != b'\t').then_some(STRAY_QUOTE);
                 }
-                // A later line with a tab is a row.
-                b'\t' if spans_lines && self.delimiter == b'\t' => break,
-                _ => spans_lines |= is_line_end(byte),
             }
-            value.push(byte);
-            at += 1;
+            let again = &mut self.reader.get_mut().again;
+            text.into_iter().rev().for_each(|byte| again.push_front(byte));
         }
-        Ok(Quoted::Unclosed)
     }
 
-    fn after_spaces(&mut self, at: usize) -> Result<usize, String> {
-        let delimiter = self.delimiter;
-        self.until(at, |byte| byte != b' ' || byte == delimiter)
-    }
-
-    /// The offset of the first byte from `at` on that `ends`, or of the end of the line.
-    fn until(&mut self, mut at: usize, ends: impl Fn(u8) -> bool) -> Result<usize, String> {
-        while self.byte(at)?.is_some_and(|byte| !ends(byte) && !is_line_end(byte)) {
-            at += 1;
-            if at > MAX_ROW_BYTES {
-                return Err(format!("line {} is longer than {MAX_ROW_BYTES} bytes", self.line));
-            }
-        }
-        Ok(at)
-    }
-
-    fn after_line_end(&mut self, at: usize) -> Result<usize, String> {
-        Ok(match self.byte(at)? {
-            Some(b'\r') if self.byte(at + 1)? == Some(b'\n') => at + 2,
-            Some(_) => at + 1,
-            None => at,
-        })
-    }
-
-    /// Ends the row whose line ends at `end`.
-    fn consume(&mut self, end: usize) -> Result<(), String> {
-        let end = self.after_line_end(end)?;
-        self.line = self.line_of(end);
-        self.start += end;
-        Ok(())
-    }
-
-    fn line_of(&self, at: usize) -> u64 {
-        let text = self.slice(0, at);
-        let pairs = text.windows(2).filter(|pair| pair == b"\r\n").count();
-        self.line + (text.iter().filter(|byte| is_line_end(**byte)).count() - pairs) as u64
-    }
-
-    fn slice(&self, from: usize, to: usize) -> &[u8] {
-        &self.text[self.start + from..self.start + to]
-    }
-
-    #[inline]
-    fn byte(&mut self, at: usize) -> Result<Option<u8>, String> {
-        while self.start + at >= self.text.len() && self.fill()? {}
-        Ok(self.text.get(self.start + at).copied())
-    }
-
-    /// Reads more; false at the end.
-    #[cold]
-    fn fill(&mut self) -> Result<bool, String> {
-        self.text.drain(..std::mem::take(&mut self.start));
-        let mut more = vec![0; READ_BYTES];
-        loop {
-            match self.source.read(&mut more) {
-                Ok(read) => {
-                    self.text.extend_from_slice(&more[..read]);
-                    return Ok(read > 0);
+    /// The values of `row`, if they match the `text` that the row was read from. The first value begins at the offset `at`.
+    fn values<'a>(&self, row: &'a ByteRecord, text: &[u8], mut at: usize) -> Result<Vec<&'a [u8]>, Misread> {
+        let mut values = Vec::with_capacity(row.len());
+        for cell in row {
+            let rest = text.get(at..).unwrap_or_default();
+            if rest.starts_with(b"\"") {
+                // `csv` appends the spaces after a closing quote to the value.
+                let spaces = cell.iter().rev().take(MAX_SPACES).take_while(|byte| **byte == b' ').count();
+                let mut candidates = (0..=spaces).map(|spaces| &cell[..cell.len() - spaces]);
+                let mut later_lines = cell.iter().skip_while(|byte| !is_line_end(byte));
+                let has_rows = self.delimiter == b'\t' && later_lines.any(|byte| *byte == b'\t');
+                match candidates.find(|value| rest.starts_with(&quoted(value))) {
+                    Some(value) if !has_rows => values.push(value),
+                    _ if cell.iter().any(is_line_end) || quoted(cell).starts_with(rest) => {
+                        return Err(Misread::Unclosed(at));
+                    }
+                    _ => return Err(Misread::Stray(at)),
                 }
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.to_string()),
+                at += 2 + cell.iter().filter(|byte| **byte == b'"').count();
+            } else if self.is_padded && cell.trim_ascii_start().starts_with(b"\"") {
+                return Err(Misread::Spaces(at..at + cell.len() - cell.trim_ascii_start().len()));
+            } else {
+                values.push(if self.is_padded { cell.trim_ascii() } else { cell });
             }
+            at += cell.len() + 1;
         }
+        Ok(values)
     }
 }
 
-fn is_line_end(byte: u8) -> bool {
+/// Hands `csv` one line at a time, so that the reader never holds text beyond the row that it returns.
+struct Lines<R> {
+    source: R,
+    /// Text that is read again, before the rest of `source`.
+    again: VecDeque<u8>,
+    /// The text of the current row. The input seems to end once this text is longer than [`MAX_ROW_BYTES`].
+    row: Vec<u8>,
+}
+
+impl<R: BufRead> Read for Lines<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.row.len() > MAX_ROW_BYTES {
+            return Ok(0);
+        }
+        let mut source = (&mut self.again).chain(&mut self.source);
+        let text = source.fill_buf()?;
+        let line =
+            text[..text.len().min(buffer.len())].split_inclusive(is_line_end).next().unwrap_or_default();
+        let length = line.len();
+        buffer[..length].copy_from_slice(line);
+        self.row.extend_from_slice(line);
+        source.consume(length);
+        Ok(length)
+    }
+}
+
+/// `value` in quotes, as RFC 4180 writes it.
+fn quoted(value: &[u8]) -> Vec<u8> {
+    let parts: Vec<_> = value.split(|byte| *byte == b'"').collect();
+    [b"\"", &parts.join(&b"\"\""[..])[..], b"\""].concat()
+}
+
+/// Whether `byte` is a CR or an LF.
+pub fn is_line_end(byte: &u8) -> bool {
     matches!(byte, b'\r' | b'\n')
+}
+
+/// The number of lines that end in `text`, with CR, LF or both.
+pub fn line_ends(text: &[u8]) -> u64 {
+    let pairs = text.windows(2).filter(|pair| pair == b"\r\n").count();
+    (text.iter().filter(|byte| is_line_end(byte)).count() - pairs) as u64
+}
+
+/// The error for bytes in `line` that are not UTF-8.
+pub fn not_utf8(line: u64) -> String {
+    format!(
+        "line {line} is not UTF-8: if the file is text, specify its encoding, such as --encoding windows-1252"
+    )
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::BufReader;
+
     use super::*;
 
-    /// Gives one byte at a time, so that every token lies across two reads.
-    struct Slowly<'a>(&'a [u8]);
-
-    impl Read for Slowly<'_> {
-        fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-            self.0.read(&mut buffer[..1])
-        }
-    }
-
-    /// Each row as `line:cell|cell`, with a `!` after a faulty one; then the error.
-    fn rows(text: &str, delimiter: u8, is_padded: bool) -> Vec<String> {
-        let mut records = Records { delimiter, is_padded, ..Records::new(Slowly(text.as_bytes())) };
+    /// Each row as `line:cell|cell`, with a `!` after a faulty one; then the start of the error.
+    fn rows(source: impl BufRead, delimiter: u8, is_padded: bool) -> Vec<String> {
+        let mut records = Records::new(source, delimiter, is_padded);
         let show = |Record { line, cells, fault }| {
             format!("{line}:{}{}", cells.join("|"), fault.map_or("", |_| "!"))
         };
@@ -259,29 +213,55 @@ mod tests {
             match records.next() {
                 Ok(Some(record)) => rows.push(show(record)),
                 Ok(None) => return rows,
-                Err(error) => return [rows, vec![error]].concat(),
+                Err(error) => return [rows, vec![error.split(',').next().unwrap().to_owned()]].concat(),
+            }
+        }
+    }
+
+    fn check(delimiter: u8, is_padded: bool, cases: &[(&str, &[&str])]) {
+        // With a buffer of one byte, every token lies across two reads.
+        for capacity in [1, 1024] {
+            for (text, expected) in cases {
+                let source = BufReader::with_capacity(capacity, text.as_bytes());
+                assert_eq!(rows(source, delimiter, is_padded), *expected, "{text:?}");
             }
         }
     }
 
     #[test]
     fn with_commas_a_quote_is_right_or_reported() {
-        assert_eq!(
-            rows("a,\"b\r\n\"\"c\" \r\n\r\n5\" pipe,\"\"\rx,", b',', false),
-            ["1:a|b\r\n\"c", "4:5\" pipe|", "5:x|"]
-        );
-        assert_eq!(rows("1, \"Doe, Jo\", Oslo \n", b',', true), ["1:1|Doe, Jo|Oslo"]);
-        assert_eq!(rows("1,\"a \\\"b\\\"\"\n2,c", b',', false), ["1:1|\"a \\\"b\\\"\"!", "2:2|c"]);
-        assert_eq!(rows("1,a\n2,\"b\n3,c\n", b',', false), ["1:1|a", "unclosed quote in line 2"]);
-        assert!(
-            rows("1,\"a\n2,\"b\"\n", b',', false)[0].starts_with("unclosed quote in line 1, or in line 2")
-        );
+        let cases: &[(&str, &[&str])] = &[
+            ("a,\"b\r\n\"\"c\" \r\n\r\n5\" pipe,\"\"\rx,", &["1:a|b\r\n\"c", "4:5\" pipe|", "5:x|"]),
+            ("1,\"a \\\"b\\\"\"\n2,c", &["1:1|\"a \\\"b\\\"\"!", "2:2|c"]),
+            ("1,a\r\n,\r\n2,\"b\"c", &["1:1|a", "3:2|\"b\"c!"]),
+            ("1,a\n2,\"b\n3,c\n", &["1:1|a", "unclosed quote in line 2"]),
+            ("1,a\n2,\"b", &["1:1|a", "unclosed quote in line 2"]),
+            ("1,\"a\n2,\"b\"\n", &["unclosed quote in line 1"]),
+        ];
+        check(b',', false, cases);
+        check(b',', true, &[("1, \"Doe, \"\"Jo\"\"\", Oslo , \" \"\n", &["1:1|Doe, \"Jo\"|Oslo| "])]);
     }
 
     #[test]
     fn with_tabs_a_quote_that_is_not_right_is_text() {
-        assert_eq!(rows("1\t\"Open\n2\tx\n3\t12\"\n", b'\t', false), ["1:1|\"Open", "2:2|x", "3:3|12\""]);
-        assert_eq!(rows("1\t\"Red\" (live)\n2\t\"", b'\t', false), ["1:1|\"Red\" (live)", "2:2|\""]);
-        assert_eq!(rows("\"two\nlines\"\t\"a\t\"\"b\"\"\"\n", b'\t', false), ["1:two\nlines|a\t\"b\""]);
+        let cases: &[(&str, &[&str])] = &[
+            ("1\t\"Open\n2\tx\n3\t12\"\n", &["1:1|\"Open", "2:2|x", "3:3|12\""]),
+            ("1\t\"Open\r\n2\tx\r\n", &["1:1|\"Open", "2:2|x"]),
+            ("1\t\"Red\" (live)\n2\t\"", &["1:1|\"Red\" (live)", "2:2|\""]),
+            ("\"two\nlines\"\t\"a\t\"\"b\"\"\"\n", &["1:two\nlines|a\t\"b\""]),
+        ];
+        check(b'\t', false, cases);
+    }
+
+    #[test]
+    fn an_endless_row_ends_at_the_limit() {
+        for (start, delimiter, expected) in [
+            ("a\n", b',', "line 2 is longer than 33554432 bytes"),
+            ("a\n\"", b',', "unclosed quote in line 2"),
+            ("a\n\"", b'\t', "line 2 is longer than 33554432 bytes"),
+        ] {
+            let source = BufReader::new(start.as_bytes().chain(io::repeat(b'x')));
+            assert_eq!(rows(source, delimiter, false), ["1:a", expected]);
+        }
     }
 }
