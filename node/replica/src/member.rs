@@ -22,6 +22,7 @@ use tonic::transport::Channel;
 use crate::address_book::AddressBook;
 use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
+use crate::early_election::LeaderStreams;
 use crate::founding::Foundings;
 use crate::freshness::Freshness;
 use crate::jobs::Runner;
@@ -57,7 +58,7 @@ pub struct Member {
     addresses: AddressBook,
     peer_channels: PeerChannels,
     freshness: Freshness,
-    stream_ended: watch::Sender<Instant>,
+    leader_streams: LeaderStreams,
     trust: Arc<PeerTrust>,
     foundings: Foundings,
     /// `Some` while this starting member waits for a copy that replaces its damaged databases.
@@ -101,7 +102,7 @@ impl Member {
             addresses: AddressBook::default(),
             peer_channels: PeerChannels::default(),
             freshness: Freshness::default(),
-            stream_ended: watch::Sender::new(Instant::now()),
+            leader_streams: LeaderStreams::default(),
             foundings: Foundings::default(),
             replacement: Mutex::default(),
         })
@@ -148,10 +149,9 @@ impl Member {
         &self.requests
     }
 
-    /// When a stream on which a leader sends appends to this member has last ended. The leader may have died, so the job
-    /// that starts early elections waits for changes.
-    pub(crate) fn stream_ended(&self) -> &watch::Sender<Instant> {
-        &self.stream_ended
+    /// The open streams on which the leader sends appends to this member.
+    pub(crate) fn leader_streams(&self) -> &LeaderStreams {
+        &self.leader_streams
     }
 
     /// The time since this `Member` was created, at the start of the process.
