@@ -31,9 +31,12 @@ impl<'a> Pem<'a> {
             return Err(TlsError::new(path, format!("it is larger than {MAX_FILE_BYTES} bytes")));
         }
         // A byte order mark selects UTF-8 or UTF-16.
-        let mut text = Zeroizing::new(encoding_rs::UTF_8.decode(&bytes).0.into_owned());
-        // Joined files have a mark before each part, and the parser would silently skip such a part.
-        text.retain(|character| character != '\u{feff}');
+        let decoded = Zeroizing::new(encoding_rs::UTF_8.decode(&bytes).0.into_owned());
+        // The parser silently skips a part that is indented, or that follows the mark of a joined file. That part could be a revocation list.
+        let mut text = Zeroizing::new(String::with_capacity(decoded.len() + 1));
+        for line in decoded.split(['\r', '\n']) {
+            text.extend([line.trim_start_matches('\u{feff}').trim(), "\n"]);
+        }
         Ok(Self { path, text })
     }
 

@@ -172,7 +172,8 @@ async fn a_file_that_does_not_fit_is_named_and_the_old_one_stays() {
     let utf16 = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let joined = format!("\u{feff}{certificate}\u{feff}{key}").into_bytes();
     let exported = format!("Bag Attributes\n{key}{}", certificate.trim()).into_bytes();
-    for content in [windows.into_bytes(), utf16, joined, exported] {
+    let indented = good.replace('\n', "\n    ").into_bytes();
+    for content in [windows.into_bytes(), utf16, joined, exported, indented] {
         fs::write(&path, content).unwrap();
         one.reload().unwrap();
     }
