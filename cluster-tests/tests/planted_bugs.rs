@@ -73,7 +73,6 @@ const TABLE: &[Planted] = &[
     planted("key-moves-between-windows", MULTI_WRITES, 3, &["documents that matched throughout"]),
     planted("plan-outside-read-set", PREDICATES, 3, &["write skew in round"]),
     planted("unordered-log-times", STREAM_TIMES, 3, &["VIOLATED stream-times ordered-times"]),
-    planted("version-guessed-from-peers", DEAD_LEARNER, 3, &["a majority refuses transactions"]),
     planted("drop-outside-sequencer", DROPS, 6, &["is half applied"]),
     planted("drop-forgotten-at-restart", DROPS, 6, &["reads [] at index"]),
     planted("expiry-by-machine-clock", CLOCK_AHEAD, 3, &["VIOLATED cluster nothing-deleted-early"]),
@@ -157,10 +156,6 @@ const PREDICATES: Sought = Run(&["--minutes", "0.05", "--workload", "txn-predica
 
 /// Streams from a time, beside a write that waits for a lock.
 const STREAM_TIMES: Sought = Run(&["--minutes", "0.05", "--workload", "stream-times", "--faults", "none"]);
-
-/// Transactions under a leader that has never heard from a learner.
-const DEAD_LEARNER: Sought =
-    Run(&["--minutes", "0.05", "--workload", "txn-snapshot", "--faults", "member-dead-learner"]);
 
 /// Drops of a database during commits, and snapshot reads of it after a restart.
 const DROPS: Sought =

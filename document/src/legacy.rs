@@ -9,11 +9,6 @@
 /// The levels that programs before version 12 can decode.
 pub(crate) const EARLIER_NESTING: usize = 100;
 
-/// Whether those programs would refuse this document for its levels.
-pub fn nests_deeply(bytes: &[u8]) -> bool {
-    crate::decode::scan(bytes, EARLIER_NESTING).is_err_and(|error| error.code == crate::ErrorCode::Overflow)
-}
-
 /// The rules of a feature version. Code asks for one of their switches, never for the version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rules {

@@ -92,7 +92,7 @@ pub use geo::Place;
 pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec, write_id_key};
 pub use insert::prepare_insert;
 pub use key_encoding::{decode_key, encode_key};
-pub use legacy::{Rules, nests_deeply};
+pub use legacy::Rules;
 pub use limits::{
     DEFAULT_PIPELINE_MEMORY_BYTES, MAX_ACCUMULATED_BYTES, MAX_ARRAY_PADDING, MAX_BACKTRACKED_BYTES,
     MAX_BACKTRACKS, MAX_COMPUTED_BYTES, MAX_DATABASE_NAME_BYTES, MAX_DENSIFIED_DOCUMENTS, MAX_DOCUMENT_BYTES,

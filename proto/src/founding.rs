@@ -31,7 +31,7 @@ impl Founding {
         rank(self) < rank(other)
     }
 
-    /// Reads the founding from `metadata`. Returns `None` if the sender belongs to no replica set yet, is sealed, or runs release 0.3.0.
+    /// Reads the founding from `metadata`. Returns `None` if the sender belongs to no replica set yet, or is sealed.
     pub fn from_metadata(metadata: &MetadataMap) -> Option<Self> {
         let mut parts = metadata.get(FOUNDING_METADATA)?.to_str().ok()?.split('/');
         Some(Self {

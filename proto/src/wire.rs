@@ -25,9 +25,6 @@ pub const ENTRY_TARGET_BYTES: usize = 2 * 1024 * 1024;
 /// Bytes of entries per append, except for a single larger entry.
 pub const APPEND_TARGET_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Bytes per snapshot message, except for a single larger record.
-pub const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;
-
 /// Metadata key of the cluster id: in every call between members, and in those of a driver that knows its replica set.
 /// An address can be reassigned to another one.
 pub const CLUSTER_ID_METADATA: &str = "coffer-cluster-id";

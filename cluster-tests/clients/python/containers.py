@@ -68,8 +68,6 @@ def chart_forbids_founding(*arguments):
         "key.arn=arn:aws:kms:eu-central-1:111122223333:key/example"
     )
     text = run("helm", "template", "orders", CONFIG / "helm/coffer", "--set", values, *arguments)
-    # An image of release 0.3.0 refuses the option with either value.
-    assert "may_found=true" not in text
     return "- --set=cluster.may_found=false" in text
 
 

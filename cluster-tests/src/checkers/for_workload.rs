@@ -4,7 +4,6 @@ use super::{
     AppendLists, CausalCounts, ChangedOnce, Checker, CommitsBeforeDrop, ConstantTotal, ExactlyOnce,
     IsolationLevel, LinearizableAccounts, LinearizableRegister, LostOrPhantom, MonotonicSession, NoNegative,
     NoWriteSkew, OneWinner, OrderedTimes, RepeatableSnapshots, SnapshotScan, StreamedChanges,
-    TransactionsSupported,
 };
 
 /// The names of all workloads that have checkers.
@@ -42,7 +41,7 @@ pub fn for_workload(name: &str) -> Vec<Box<dyn Checker>> {
         "retries" => vec![Box::new(ExactlyOnce)],
         "session" => vec![Box::new(MonotonicSession)],
         "causal" => vec![Box::new(CausalCounts)],
-        "txn-snapshot" => vec![Box::new(IsolationLevel::Snapshot), Box::new(TransactionsSupported)],
+        "txn-snapshot" => vec![Box::new(IsolationLevel::Snapshot)],
         "txn-serializable" => vec![Box::new(IsolationLevel::Serializable)],
         "streams" => vec![Box::new(StreamedChanges)],
         "multi-writes" => vec![Box::new(ChangedOnce)],

@@ -34,7 +34,6 @@ mod statement;
 mod streamed_changes;
 #[cfg(test)]
 mod testing;
-mod transactions_supported;
 mod verdict;
 
 pub use append_lists::AppendLists;
@@ -60,5 +59,4 @@ pub use ordered_times::OrderedTimes;
 pub use repeatable_snapshots::RepeatableSnapshots;
 pub use snapshot_scan::SnapshotScan;
 pub use streamed_changes::StreamedChanges;
-pub use transactions_supported::TransactionsSupported;
 pub use verdict::{Verdict, Violation};

@@ -117,7 +117,6 @@ pub use session::Session;
 pub use set::Set;
 pub use stream_times::StreamTimes;
 pub use streams::Streams;
-pub use transactions::{COMMAND_NOT_SUPPORTED, UNSUPPORTED};
 pub use transfers::Transfers;
 pub use txn_append::TxnAppend;
 pub use txn_transfers::TxnTransfers;

@@ -8,12 +8,6 @@ use crate::history::{EventKind, Process, reason_of};
 /// Databases per workload: with three, a commit has a section that is neither its first nor its last.
 pub(super) const DATABASES: i64 = 3;
 
-/// The reason of a transaction that was refused because a member is said to run an older version.
-pub const UNSUPPORTED: &str = "unsupported";
-
-/// The code of `CommandNotSupported`.
-pub const COMMAND_NOT_SUPPORTED: i32 = 115;
-
 /// The name of the database with the document `id`.
 pub(super) fn database(context: &WorkloadContext, id: i64) -> String {
     format!("{}-{}", context.database, id % DATABASES)
@@ -76,10 +70,6 @@ pub(super) async fn commit(transaction: &Transaction, process: &mut Process) -> 
 }
 
 fn aborted(process: &mut Process, error: &Error) {
-    let why = match error.code() {
-        Some(COMMAND_NOT_SUPPORTED) => UNSUPPORTED.to_owned(),
-        _ if error.is_transient() => "aborted".to_owned(),
-        _ => reason_of(error),
-    };
+    let why = if error.is_transient() { "aborted".to_owned() } else { reason_of(error) };
     process.end(EventKind::Fail, &why);
 }

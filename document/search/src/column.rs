@@ -57,7 +57,7 @@ impl<'s> Column<'s> {
     ) -> Result<Self> {
         if !definition.has_columns() {
             return Err(invalid_query(
-                "this search needs an index in the format of release 0.4.0: upgrade all members, and wait until \
+                "this search needs an index in the format of release 0.4.0, which is being built: wait until \
                  $listSearchIndexes shows the index as READY",
             )
             .into());

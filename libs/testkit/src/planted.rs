@@ -26,8 +26,8 @@ pub enum Bug {
     ApplySkippedAfterRestart,
     /// `storage/src/engine/databases/checkpoint.rs`: a checkpoint is recorded before its data is flushed.
     CheckpointBeforeFlush,
-    /// `storage/src/snapshot/source.rs`: a snapshot is labelled with the last applied entry when it is sent, not when
-    /// it was pinned.
+    /// `storage/src/snapshot/copy/sender.rs`: a copy is labelled with the last applied entry, but lacks the latest
+    /// writes.
     SnapshotLabelNewer,
     /// `storage/src/engine/evaluate/retry.rs`: the result of a write is not stored, so that a retry takes effect again.
     LostDedupe,
@@ -57,8 +57,6 @@ pub enum Bug {
     /// `storage/src/log/raft_storage.rs`, `storage/src/engine/sequencer/mod.rs`: an entry and its `$currentDate` have the
     /// time at which their call began.
     UnorderedLogTimes,
-    /// `storage/src/engine/system/features.rs`: the version in force is guessed from what a member has heard of its peers.
-    VersionGuessedFromPeers,
     /// `storage/src/engine/sequencer/mod.rs`: the drop of a database doesn't pass its sequencer.
     DropOutsideSequencer,
     /// `storage/src/engine/recovery.rs`: after a restart, snapshot reads don't know that a database was dropped.
@@ -178,7 +176,6 @@ const NAMES: &[(&str, Bug)] = &[
     ("key-moves-between-windows", Bug::KeyMovesBetweenWindows),
     ("plan-outside-read-set", Bug::PlanOutsideReadSet),
     ("unordered-log-times", Bug::UnorderedLogTimes),
-    ("version-guessed-from-peers", Bug::VersionGuessedFromPeers),
     ("drop-outside-sequencer", Bug::DropOutsideSequencer),
     ("drop-forgotten-at-restart", Bug::DropForgottenAtRestart),
     ("stale-read", Bug::StaleRead),

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::Command;
-use coffer_storage::Feature;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::sequencer::Commit;
 use coffer_storage::transaction::Transaction;
 
 use crate::Boxed;
 use crate::error::{LeaderHint, ServiceError};
-use crate::feature::{record_first_feature, require};
+use crate::feature::record_first_feature;
 use crate::propose::RetryToken;
 use crate::sequencers::{Sequenced, Work};
 use crate::serving::Serving;
@@ -41,8 +40,6 @@ impl Serving {
         deadline: &'a Deadline,
     ) -> Boxed<'a, Result<u64, ServiceError>> {
         Box::pin(async move {
-            let features = self.features();
-            require(features, Feature::Transactions)?;
             let stamp = self.log_clock.stamp(&self.raft, &self.engine, deadline).await?;
             if stamp.term != term {
                 return Err(ServiceError::NotLeader(LeaderHint::default()));
@@ -65,7 +62,7 @@ impl Serving {
             let retry = Some(id.part(0));
             let command = Command {
                 format: FORMAT,
-                feature: features.version(),
+                feature: self.features().version(),
                 time_ms,
                 retry,
                 now_ms: self.engine.now_ms(),

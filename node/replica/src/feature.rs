@@ -5,18 +5,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_document::ErrorCode;
-use coffer_storage::{Feature, Features, SystemKind};
+use coffer_storage::{Features, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::error::{ServiceError, Uncertainty};
 use crate::jobs::{Job, Jobs, Next, Step};
 use crate::member::Member;
 use crate::membership::{leading, probe, refused};
-use crate::refusal::{Refusal, RefusalKind};
 use crate::serving::Serving;
 use crate::system_records::{self, Expect, PutError};
 use crate::time::Deadline;
+use crate::transport::PeerAnswer;
 
 /// How often [`raise_features`] checks the versions that members have reported, until this program's version is in force.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,40 +31,40 @@ const RECORD_LIMIT: Duration = Duration::from_secs(5);
 
 impl Serving {
     /// The features in force; no command that needs others may be proposed. This is the highest version with a system
-    /// record. Until there is a record, it is the lowest version among the members, where a member that has not
-    /// reported its version counts as the oldest.
+    /// record, and at least that of the previous release. Until there is a record, it is the lowest version among the members.
     pub fn features(&self) -> Features {
         // Use the last membership in the log even if it isn't applied yet: its members receive what is proposed now.
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         self.engine.system().features_in_force(metrics.id, metrics.membership_config.membership())
     }
+}
 
-    /// Like [`Serving::features`], for operations that propose nothing. Until a version is recorded, members that have
-    /// not reported their version to this member are ignored, instead of counting as the oldest.
-    pub fn reported_features(&self) -> Features {
-        self.engine.system().recorded_features().unwrap_or_else(|| {
-            let metrics = self.raft.metrics();
-            self.log.peer_memory().reported_features(metrics.borrow_watched().membership_config.membership())
+impl PeerAnswer {
+    /// Why this program can't be in a replica set with member `peer`, which has given this answer, and what to do; `None` if it can.
+    pub fn incompatibility(&self, peer: u64) -> Option<String> {
+        let is_supported = |version| Features::of(version) >= Features::PREVIOUS;
+        if !is_supported(self.program_feature) {
+            return Some(too_old(peer));
+        }
+        (!is_supported(self.feature)).then(|| {
+            format!(
+                "member {peer} holds release {}, which release {} can't work with. Run `coffer member finish-upgrade`, then remove \
+                 cluster.hold_release from the configuration of member {peer} and restart that member",
+                Features::of(self.feature).release(),
+                Features::OWN.release()
+            )
         })
     }
 }
 
-/// Checks that `feature` is among the features `in_force`.
-///
-/// # Errors
-/// `CommandNotSupported`, with the advice to upgrade all members.
-pub fn require(in_force: Features, feature: Feature) -> Result<(), Refusal> {
-    require_version(in_force, feature.since())
-}
-
-/// Like [`require`], but checks that the feature version `in_force` is at least `version`.
-pub(crate) fn require_version(in_force: Features, version: u32) -> Result<(), Refusal> {
-    if in_force.covers(version) {
-        return Ok(());
-    }
-    let message = "a member of this replica set runs an older version that does not support this: upgrade all members first";
-    Err(Refusal { kind: RefusalKind::State, ..Refusal::new(ErrorCode::CommandNotSupported, message) })
+/// The refusal of member `peer`, whose program is older than the previous release.
+pub(crate) fn too_old(peer: u64) -> String {
+    let [previous, own] = Features::SUPPORTED.map(Features::release);
+    format!(
+        "member {peer} runs a release before {previous}, which release {own} can't work with. Stop all such members and start \
+         {own} on their data directories. To upgrade without downtime, upgrade all members to {previous} first"
+    )
 }
 
 /// Starts the leader's job that raises the feature version in force, by writing a system record whenever all members have reported a
@@ -139,21 +138,21 @@ pub async fn finish_upgrade(
     Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
 }
 
-/// Records the feature version in force if the replica set has no such record yet. Called before each write, so that no
+/// Records the feature version in force if the replica set has no record of a supported version yet. Called before each write, so that no
 /// acknowledged write uses a version that a later leader doesn't know to be in force.
 ///
 /// A failure is ignored, because the write that follows runs into the same cause and reports it.
 pub(crate) async fn record_first_feature(serving: &Serving, deadline: &Deadline) {
-    if serving.engine.system().recorded_features().is_none() {
+    if serving.engine.system().recorded_features().is_none_or(|recorded| recorded < Features::PREVIOUS) {
         drop(record(serving, serving.features(), deadline.left()).await);
     }
 }
 
-/// Writes the system record that puts `features` in force, unless the version is too old to have such a record. Fails with a conflict if
-/// the record already exists.
+/// Writes the system record that puts `features` in force. Fails with a conflict if the record already exists.
 async fn record(serving: &Serving, features: Features, limit: Duration) -> Result<(), PutError> {
-    let (Some(id), kind) = (features.record_id(), SystemKind::Parameter.number()) else { return Ok(()) };
-    system_records::put(&serving.raft, kind, &id, Expect::Absent, Vec::new(), limit).await?;
+    let kind = SystemKind::Parameter.number();
+    system_records::put(&serving.raft, kind, &features.record_id(), Expect::Absent, Vec::new(), limit)
+        .await?;
     tracing::info!(
         feature = features.version(),
         release = features.release(),
@@ -164,11 +163,35 @@ async fn record(serving: &Serving, features: Features, limit: Duration) -> Resul
 
 #[cfg(test)]
 mod tests {
+    use coffer_proto::internal::v1::{NeverSeen, recall_response::Answer};
+
     use super::*;
 
     #[test]
-    fn no_command_needs_more_than_all_members_know() {
-        assert_eq!(require(Features::of(5), Feature::Users), Ok(()));
-        assert_eq!(require(Features::OLDEST, Feature::Users).map_err(|refusal| refusal.code), Err(115));
+    fn only_this_release_and_the_previous_one_are_peers() {
+        let advice = |feature, program_feature| {
+            let answer = PeerAnswer {
+                record: Answer::NeverSeen(NeverSeen::default()),
+                feature,
+                program_feature,
+                was_recovered: false,
+                other_founding: None,
+                standing: None,
+            };
+            answer.incompatibility(2)
+        };
+        let [previous, own] = Features::SUPPORTED.map(Features::version);
+        for (feature, program) in [(previous, previous), (previous, own), (own, own), (own, own + 1)] {
+            assert_eq!(advice(feature, program), None, "{feature} {program}");
+        }
+        for feature in [0, 5, 11, 12, 13] {
+            let advice = advice(feature, 0).unwrap();
+            assert!(advice.starts_with("member 2 runs a release before 0.4.0"), "{advice}");
+        }
+        let advice = advice(13, previous).unwrap();
+        assert!(
+            advice.starts_with("member 2 holds release 0.3.0") && advice.contains("finish-upgrade"),
+            "{advice}"
+        );
     }
 }

@@ -16,8 +16,8 @@ use std::cmp::min;
 use std::time::Duration;
 
 use coffer_keyring::planted;
+use coffer_storage::Engine;
 use coffer_storage::raft::{Raft, TypeConfig};
-use coffer_storage::{Engine, Feature};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{Instant as _, LinearizerOption, RaftMetrics, RaftState};
@@ -101,8 +101,7 @@ pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a,
 
 impl Serving {
     /// Gives a client's read the guarantee of [`linearize`] at a lower cost. It relies on the read lease if one is
-    /// configured. Otherwise it asks a majority for their stored votes, if all members support that. It falls back on a
-    /// round of heartbeats.
+    /// configured. Otherwise it asks a majority for their stored votes, and falls back on a round of heartbeats.
     ///
     /// Only client reads use the lease, so that no write and no operation on encryption keys depends on a clock.
     ///
@@ -113,11 +112,7 @@ impl Serving {
         &'a self,
         deadline: &'a Deadline,
     ) -> crate::Boxed<'a, Result<(), ServiceError>> {
-        // The features that all members support, according to the replicated records. `None` if there is no such record
-        // yet, or it is unreadable.
-        let in_force = self.engine.system().recorded_features();
-        let asks_for_votes = in_force.is_some_and(|features| features.has(Feature::StoredVotes));
-        if !asks_for_votes || !self.read_lease.is_zero() || planted!(StaleRead) {
+        if !self.read_lease.is_zero() || planted!(StaleRead) {
             return confirm(&self.raft, self.read_lease, deadline);
         }
         Box::pin(async move {

@@ -108,7 +108,7 @@ impl PeerCall {
     /// and says how many of these tenants it can't serve.
     ///
     /// # Errors
-    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    /// The peer did not answer in time, or refused the call.
     pub async fn report_vitals(&mut self, tenant_ids: Vec<u64>) -> Result<pb::Vitals, PeerCallError> {
         within(self.limit, self.stub.report_vitals(self.route.request(pb::VitalsRequest { tenant_ids })))
             .await
@@ -117,7 +117,7 @@ impl PeerCall {
     /// Asks for the state of the tenants on the peer.
     ///
     /// # Errors
-    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    /// The peer did not answer in time, or refused the call.
     pub async fn report_tenants(
         &mut self,
         request: pb::ReportTenantsRequest,
@@ -139,7 +139,7 @@ impl PeerCall {
     /// covers only the start of the stream.
     ///
     /// # Errors
-    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    /// The peer did not answer in time, or refused the call.
     pub async fn send_image(
         &mut self,
         request: pb::SendImageRequest,
@@ -150,7 +150,7 @@ impl PeerCall {
     /// Asks the peer to hash a database, so that the leader can compare the members' data.
     ///
     /// # Errors
-    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    /// The peer did not answer in time, or refused the call.
     pub async fn hash_database(
         &mut self,
         request: pb::HashDatabaseRequest,
@@ -162,7 +162,7 @@ impl PeerCall {
     /// run that is ending. The response says whether the peer is shutting down too.
     ///
     /// # Errors
-    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    /// The peer did not answer in time, or refused the call.
     pub async fn tell_stopping(&mut self, incarnation: u64) -> Result<pb::StoppingResponse, PeerCallError> {
         let request = self.route.request(pb::StoppingRequest { incarnation });
         within(self.limit, self.stub.tell_stopping(request)).await
@@ -171,14 +171,13 @@ impl PeerCall {
     /// Waits until the peer has applied the entry at `index`.
     ///
     /// # Errors
-    /// The peer did not answer in time, or refused the call, for example because its version lacks it.
+    /// The peer did not answer in time, or refused the call.
     pub async fn await_applied(&mut self, index: u64) -> Result<(), PeerCallError> {
         let request = self.route.request(pb::AwaitAppliedRequest { index, confirm_leader: false });
         within(self.limit, self.stub.await_applied(request)).await.map(drop)
     }
 
-    /// Asks the peer to confirm with a majority that it is the leader. A peer of an earlier version skips the
-    /// confirmation, so its answer shows only that it serves.
+    /// Asks the peer to confirm with a majority that it is the leader.
     ///
     /// # Errors
     /// The peer did not answer in time, is not the leader, or reaches no majority.

@@ -15,19 +15,17 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{Command, CommandResult, PutSystemRecord, RetryId};
 use coffer_proto::v1;
 use coffer_proto::wire::MAX_COMMAND_BYTES;
-use coffer_storage::Feature;
-use coffer_storage::Features;
 use coffer_storage::meter::Meter;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
 use coffer_storage::sequencer::{Continuation, Grouping, Origin, Request, window_of};
-use coffer_storage::{StorageError, needs_wider_limits, required_feature};
+use coffer_storage::{Features, StorageError, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
-use crate::feature::{record_first_feature, require_version};
+use crate::feature::record_first_feature;
 use crate::gate::Permit;
 use crate::log_clock::term_that_has_begun;
 use crate::refusal::Refusal;
@@ -44,7 +42,7 @@ pub struct Proposer {
     pub(crate) deadline: Deadline,
     token: Option<RetryToken>,
     /// The number of the next part.
-    pub(crate) part: u32,
+    part: u32,
     /// The wall-clock time at the start of the call, which evaluation uses for `$$NOW`.
     now_ms: i64,
     /// The seed of the random values in evaluation, such as `$rand`.
@@ -56,7 +54,7 @@ pub struct Proposer {
     /// If set by [`Proposer::within_term`], the only term in which further parts may be proposed.
     term: Option<u64>,
     /// Set once a part of the call has taken effect.
-    pub(crate) begun: PartialEffect,
+    begun: PartialEffect,
     /// What the leader remembers between the search windows of the current update or deletion.
     continuation: Continuation,
     /// Whose write this is. It starts as a client's.
@@ -126,20 +124,20 @@ impl Proposer {
 
     /// Builds the command for `action` with the call's timestamp and seed, without proposing it. Transactions use this
     /// for the statements that they evaluate privately.
-    ///
-    /// # Errors
-    /// `CommandNotSupported` if the action needs a higher feature version than the one in force.
-    pub fn command(&self, action: Action) -> Result<Command, Refusal> {
-        let command = agreed_command(action, self.serving.features())?;
-        Ok(self.stamped(command))
+    pub fn command(&self, action: Action) -> Command {
+        self.stamped(command(action, self.serving.features()))
     }
 
     /// Adds the call's timestamp, seed and cluster time to `command`, and whether it skips change stream events.
     fn stamped(&self, command: Command) -> Command {
-        let cluster_time =
-            if Features::of(command.feature).has(Feature::Transactions) { self.cluster_time } else { 0 };
         let skips_events = skips_events(&self.serving);
-        Command { now_ms: self.now_ms, seed: self.seed, cluster_time, skips_events, ..command }
+        Command {
+            now_ms: self.now_ms,
+            seed: self.seed,
+            cluster_time: self.cluster_time,
+            skips_events,
+            ..command
+        }
     }
 
     /// Awaits `wait`, typically for a lock, while other writes can use this call's slot. See [`Permit::release_while`].
@@ -209,7 +207,7 @@ impl Proposer {
         while all.len() < actions.len() && !(ordered && all.last().is_some_and(|last| last.error.is_some())) {
             let shared = async {
                 let next = actions[all.len()..].iter().take(offered).cloned().collect();
-                let submitted = self.submit(next, Grouping::Shared { ordered }, false).await?;
+                let submitted = self.submit(next, Grouping::Shared { ordered }).await?;
                 submitted.results(&self.serving, &self.deadline, Some(&mut self.permit)).await
             };
             let results = match shared.await {
@@ -269,23 +267,17 @@ impl Proposer {
         if window_of(Some(&action)).is_none() {
             self.continuation = Continuation::new(self.serving.engine.databases().memory());
         }
-        let submitted = self.submit(vec![action], Grouping::Alone, false).await?;
+        let submitted = self.submit(vec![action], Grouping::Alone).await?;
         submitted.result(&self.serving, &self.deadline, Some(&mut self.permit)).await
     }
 
     /// Builds the commands for `actions` and submits them as one request, without waiting for the results. They are
-    /// numbered from `self.part`, which the caller advances. A `chained` command takes effect only if the previous part
-    /// has succeeded.
+    /// numbered from `self.part`, which the caller advances.
     ///
     /// # Errors
-    /// The deadline has passed, the request lacks memory, a command is unsupported or too large, the write's database
+    /// The deadline has passed, the request lacks memory, a command is too large, the write's database
     /// was dropped, this member doesn't lead in the required term, or the database's queue is full.
-    pub(crate) async fn submit(
-        &self,
-        actions: Vec<Action>,
-        grouping: Grouping,
-        chained: bool,
-    ) -> Result<Submission, ServiceError> {
+    async fn submit(&self, actions: Vec<Action>, grouping: Grouping) -> Result<Submission, ServiceError> {
         let Self { serving, deadline, .. } = self;
         if deadline.is_over() {
             return Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
@@ -295,10 +287,10 @@ impl Proposer {
         if let Some(shortage) = coffer_memory::shortage() {
             return Err(refusal(shortage, deadline));
         }
-        let feature = serving.features();
+        let features = serving.features();
         let mut commands = Vec::with_capacity(actions.len());
         for action in actions {
-            let command = Command { chained, ..self.stamped(agreed_command(action, feature)?) };
+            let command = self.stamped(command(action, features));
             // A larger entry could not be sent to the followers, so no later entry would ever be committed.
             if command.encoded_len() > MAX_COMMAND_BYTES {
                 let message = "the request exceeds the size limit of a log entry";
@@ -356,8 +348,7 @@ impl Proposer {
         term: u64,
         turn: T,
     ) -> Result<CommandResult, ServiceError> {
-        let command =
-            Command { now_ms: self.serving.now_ms(), ..agreed_command(action, self.serving.features())? };
+        let command = Command { now_ms: self.serving.now_ms(), ..command(action, self.serving.features()) };
         let answer = queue(&self.serving, &command, term, Some(self.serving.log.trace_write())).await;
         // A separate task, so that a timeout or cancellation of this call doesn't release `turn` early.
         let answered = tokio::spawn(async move {
@@ -383,31 +374,23 @@ impl Proposer {
     }
 }
 
-/// Builds a plain command for `action`, with the lowest feature version that supports it. The command has no retry id,
-/// and therefore needs no log time.
-pub(crate) fn command(action: Action) -> Command {
-    let feature = required_feature(&action);
-    Command { format: FORMAT, feature, action: Some(action), ..Command::default() }
+/// Builds a plain command for `action`, which is evaluated by the rules of `features`. The command has no retry id, and
+/// therefore needs no log time.
+fn command(action: Action, features: Features) -> Command {
+    Command { format: FORMAT, feature: features.version(), action: Some(action), ..Command::default() }
+}
+
+/// Builds the command that changes a system record. All supported releases evaluate such a command alike. But the record
+/// of a feature version requires that version, so that an older program exits instead of applying the record.
+pub(crate) fn record_command(record: PutSystemRecord) -> Command {
+    let recorded = Features::of_record(&record.id).filter(|_| record.kind == SystemKind::Parameter.number());
+    command(Action::PutSystemRecord(record), recorded.unwrap_or(Features::PREVIOUS))
 }
 
 /// Whether the retention setting turns off the recording of change stream events. Returns `false` if the setting can't
 /// be read, in which case the member is about to stop.
 pub(crate) fn skips_events(serving: &Serving) -> bool {
     serving.engine.system().retention().is_ok_and(|retention| !retention.records())
-}
-
-/// Builds a command for `action` that is evaluated by the rules of the feature version `in_force`, the newest that all
-/// members support.
-///
-/// # Errors
-/// `CommandNotSupported` if the action needs a higher version.
-fn agreed_command(action: Action, in_force: Features) -> Result<Command, Refusal> {
-    if !in_force.has(Feature::WiderLimits) && needs_wider_limits(&action) {
-        require_version(in_force, Feature::WiderLimits.since())?;
-    }
-    let command = command(action);
-    require_version(in_force, command.feature)?;
-    Ok(Command { feature: in_force.version(), ..command })
 }
 
 /// Proposes a command of the leader's background work, such as a step of an index build, and waits at most `limit` for
@@ -421,10 +404,8 @@ pub async fn propose_system(
     limit: Duration,
 ) -> Result<CommandResult, ServiceError> {
     let deadline = Deadline::after(limit);
-    let command = command(action);
-    let feature = command.feature.max(serving.features().version());
-    let commands =
-        vec![Command { feature, now_ms: serving.now_ms(), skips_events: skips_events(serving), ..command }];
+    let command = command(action, serving.features());
+    let commands = vec![Command { now_ms: serving.now_ms(), skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
     let request = Request { origin: Origin::Member, ..Request::new(term, commands, Grouping::Pipelined) };
     let submitted = submit(serving, request, &deadline, false).await?;
@@ -442,7 +423,7 @@ pub(crate) fn propose_record(
     limit: Duration,
 ) -> crate::Boxed<'_, Result<CommandResult, ServiceError>> {
     Box::pin(async move {
-        let proposal = Proposal::new(&command(Action::PutSystemRecord(record))).dated_by_log();
+        let proposal = Proposal::new(&record_command(record)).dated_by_log();
         let write = async {
             match raft.client_write(proposal).await {
                 Ok(response) => Ok(response.data.0),
@@ -573,6 +554,19 @@ mod tests {
         assert_matches!(refused, ServiceError::NotLeader(LeaderHint { id: None, .. }));
         let discarded = write_error(ClientWriteError::LogEntryDiscarded(forward()));
         assert_matches!(discarded, ServiceError::OutcomeUnknown(Uncertainty::Interrupted(_)));
+    }
+
+    #[test]
+    fn only_the_record_of_a_version_stops_the_previous_release() {
+        let version_of = |kind: SystemKind, id: String| {
+            Features::of(
+                record_command(PutSystemRecord { kind: kind.number(), id, ..PutSystemRecord::default() })
+                    .feature,
+            )
+        };
+        assert_eq!(version_of(SystemKind::Parameter, Features::OWN.record_id()), Features::OWN);
+        assert_eq!(version_of(SystemKind::User, Features::OWN.record_id()), Features::PREVIOUS);
+        assert_eq!(version_of(SystemKind::Parameter, "other".to_owned()), Features::PREVIOUS);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use coffer_proto::internal::v1::MemberKeysRecord;
 use coffer_storage::raft::{Raft, TypeConfig};
-use coffer_storage::{Engine, Feature, Features, LogStore, PeerMemory, SystemKind};
+use coffer_storage::{Engine, LogStore, PeerMemory, SystemKind};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, RaftMetrics};
 use prost::Message;
@@ -170,9 +170,7 @@ pub async fn hand_over_to_best(
 ) -> Result<u64, HandOverError> {
     let start = Instant::now();
     let mut unfit = Ineligible::known(engine, log);
-    let mut voters = Vec::from_iter(candidates(&raft.metrics().borrow_watched(), None, &unfit));
-    let has_vitals = |id: &u64| Features::of(log.peer_memory().feature(*id)).has(Feature::Vitals);
-    voters.retain(has_vitals);
+    let voters = Vec::from_iter(candidates(&raft.metrics().borrow_watched(), None, &unfit));
     if voters.len() > 1 {
         unfit.shortfalls = shortfalls(member, engine, &voters, MAX_COMPARISON.min(limit / 4)).await;
     }

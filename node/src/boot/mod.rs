@@ -51,7 +51,6 @@ use coffer_keyring::{Keyring, KeystoreError, SealedKeystore};
 use coffer_keys::Keys;
 use coffer_keys::cmk::{KmsStatus, Unsealing, warn_of_local};
 use coffer_keys::rotation::{Rotator, may_turn_off};
-use coffer_proto::founding::Founding;
 use coffer_replica::{MemberIdentity, MemberState, has_cluster};
 use coffer_storage::raft::Raft;
 use coffer_storage::{Engine, LogStore, StorageOptions, remove_clear_copies};
@@ -120,8 +119,7 @@ pub(crate) async fn bring_up(
         let keyring = keyring.clone();
         blocking(move || LogStore::open(&options, &keyring)).await??
     };
-    // Earlier releases can't join a founding that they don't know, so such a replica set has no way back to keep.
-    if let Some(features) = config.cluster.held_features().filter(|_| log.founding() == Founding::default()) {
+    if let Some(features) = config.cluster.held_features() {
         log.peer_memory().hold(features);
     }
     let started = has_cluster(&log);
@@ -163,7 +161,7 @@ pub(crate) async fn bring_up(
     crate::storage_jobs::start(keys.member.runner().storage(), &engine, &log, &raft);
     // Step 17.
     if starts_set {
-        raft::start_set(&keys.member, &raft, peers.oldest_program(), &config.cluster).await?;
+        raft::start_set(&keys.member, &raft, &config.cluster).await?;
     }
     Ok(Running { raft, engine, log, repair_failure })
 }

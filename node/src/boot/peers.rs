@@ -13,7 +13,7 @@ use coffer_proto::internal::v1::{PeerStamp, Standing};
 use coffer_replica::transport::PeerAnswer;
 use coffer_replica::{Member, MemberState};
 use coffer_storage::raft::wire;
-use coffer_storage::{FEATURE, Features, LogStore};
+use coffer_storage::{FEATURE, LogStore};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep_until};
 
@@ -42,8 +42,8 @@ pub(crate) struct Peers {
     /// Whether a member of a recovered replica set has answered that it has never seen this joining member. The configured members may be the
     /// lost ones, so no majority of them can be awaited.
     is_new_to_recovered_set: bool,
-    /// The features of the oldest program among this member and the peers that have answered.
-    oldest_program: Features,
+    /// What to do about each peer whose last answer has shown an unsupported release, by the peer's id.
+    incompatible: BTreeMap<u64, String>,
 }
 
 impl Peers {
@@ -80,16 +80,12 @@ impl Peers {
             standings: BTreeMap::new(),
             next_round: None,
             is_new_to_recovered_set: false,
-            oldest_program: Features::OWN,
+            incompatible: BTreeMap::new(),
         }
     }
 
-    /// The features of the oldest program among this member and the peers that have answered, whatever release they hold in force.
-    pub(crate) fn oldest_program(&self) -> Features {
-        self.oldest_program
-    }
-
-    /// Asks the peers until those that have answered are a majority together with this member. There is no time limit.
+    /// Asks the peers until those that have answered are a majority together with this member, and until no peer answers with an
+    /// unsupported release. There is no time limit.
     ///
     /// # Errors
     /// [`BootError::RolledBack`] if a peer remembers a later state of this member than the data directory has.
@@ -105,6 +101,10 @@ impl Peers {
             )
             .await?;
             self.member.check_standings(&self.standings)?;
+        }
+        // As the leader, this member would put the previous release in force, and so end the way back that such a peer holds.
+        while !self.incompatible.is_empty() {
+            self.round(&Vec::from_iter(self.incompatible.keys().copied()), "").await?;
         }
         Ok(())
     }
@@ -141,7 +141,14 @@ impl Peers {
         }
         self.next_round = Some(Instant::now() + MIN_ROUND);
         let names: Vec<_> = silent.iter().map(|peer| self.name(*peer)).collect();
-        self.member.enter(MemberState::Recovering, format!("waiting for {}: {why}", names.join(", ")));
+        match self.incompatible.values().next() {
+            Some(advice) if self.member.enter(MemberState::Recovering, advice) => tracing::error!("{advice}"),
+            Some(_) => {}
+            None => drop(
+                self.member
+                    .enter(MemberState::Recovering, format!("waiting for {}: {why}", names.join(", "))),
+            ),
+        }
         let member = &self.member;
         let limit = self.limit;
         let asked = silent.iter().map(|peer| {
@@ -149,16 +156,19 @@ impl Peers {
             async move { (*peer, member.find_peer(*peer, address, limit).await) }
         });
         for (peer, answer) in join_all(asked).await {
+            self.incompatible.remove(&peer);
             match answer {
+                Ok(answer) if let Some(advice) = answer.incompatibility(peer) => {
+                    self.incompatible.insert(peer, advice);
+                }
                 // A peer of another founding knows nothing of this member. One of the two stops.
                 Ok(PeerAnswer { other_founding: Some(theirs), .. }) => {
                     self.member.meet_founding(peer, theirs)
                 }
-                Ok(PeerAnswer { record, feature, program_feature, was_recovered, standing, .. }) => {
+                Ok(PeerAnswer { record, feature, was_recovered, standing, .. }) => {
                     // Record the peer's feature version, so that the first leader of a new replica set knows which
                     // features all members support before it proposes its first command.
                     self.log.peer_memory().note_feature(peer, feature);
-                    self.oldest_program = self.oldest_program.min(Features::of(program_feature));
                     self.rule.heard(peer, &record)?;
                     self.standings.extend(standing.map(|standing| (peer, standing)));
                     self.is_new_to_recovered_set |=

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use coffer_keyring::Keyring;
-use coffer_proto::founding::Founding;
 use coffer_replica::{
     Member, RaftTimes, Serving, elect_early, new_founding, raft_options, set_up_raft, watch_for_removal,
 };
 use coffer_storage::raft::Raft;
-use coffer_storage::{Engine, Feature, Features, LogStore};
+use coffer_storage::{Engine, LogStore};
 
 use super::BootError;
 use super::election_clock::ElectionClock;
@@ -66,22 +65,17 @@ pub(crate) fn run(
 }
 
 /// Initializes a new replica set whose voters are the configured members. Does nothing if this member already belongs
-/// to a replica set. `oldest_program` has the features that the programs of all members know.
+/// to a replica set.
 ///
 /// # Errors
 /// The log has failed, or Raft has stopped.
 pub(crate) async fn start_set(
     member: &Member,
     raft: &Raft,
-    oldest_program: Features,
     cluster: &ClusterSection,
 ) -> Result<(), BootError> {
     let members = cluster.addresses();
-    let founding = if oldest_program.has(Feature::Foundings) {
-        new_founding(member.now_ms())
-    } else {
-        Founding::default()
-    };
+    let founding = new_founding(member.now_ms());
     // A leader can have called since Raft was started.
     if member.founding().is_some() || member.join_founding(founding)? != founding {
         return Ok(());

@@ -36,7 +36,7 @@ pub struct ClusterSection {
     pub may_found: bool,
     /// A directory outside the data volume, in which the member notes that it has data; empty: none.
     pub marker_dir: PathBuf,
-    /// The release that stays in force after an upgrade, such as 0.3.0; empty: none.
+    /// The release that stays in force after an upgrade, such as 0.4.0; empty: none.
     pub hold_release: String,
 }
 
@@ -96,7 +96,7 @@ impl ClusterSection {
 
     /// The features of `hold_release`; `None` if no release is held.
     pub fn held_features(&self) -> Option<Features> {
-        Features::HOLDABLE.into_iter().find(|features| features.release() == self.hold_release)
+        Features::SUPPORTED.into_iter().find(|features| features.release() == self.hold_release)
     }
 
     /// Notes what is wrong.
@@ -138,10 +138,14 @@ impl ClusterSection {
             }
         }
         self.check_routes(problems);
+        let [previous, own] = Features::SUPPORTED.map(Features::release);
         problems.unless(
             self.hold_release.is_empty() || self.held_features().is_some(),
             "cluster.hold_release",
-            format_args!("use one of {}", Features::HOLDABLE.map(Features::release).join(", ")),
+            format_args!(
+                "this program can hold only {previous} or {own}. If the replica set holds an earlier release, start {previous} again, \
+                 run `coffer member finish-upgrade`, and remove this option from all members"
+            ),
         );
     }
 

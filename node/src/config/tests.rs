@@ -259,6 +259,7 @@ fn values_that_do_not_fit_together_are_refused() {
         ),
         ("cluster.members", "[{ id = 1, address = '127.0.0.1' }]", "no port"),
         ("cluster.members", "[{ id = 1, address = '::1:7' }]", "brackets"),
+        ("cluster.hold_release", "0.3.0", "run `coffer member finish-upgrade`"),
         ("cluster.routes", "{ 1 = '10.1.0.1:27101' }", "is the member itself"),
         ("cluster.routes", "{ 0 = '10.1.0.1:27101' }", "at least 1"),
         ("cluster.routes", "{ 2 = '10.1.0.1' }", "no port"),

@@ -213,14 +213,14 @@ fn forget_regions(known: &[RegionStatus]) {
 }
 
 fn show_release(in_force: Features) {
-    for release in Features::RELEASES.map(Features::release) {
+    for release in Features::SUPPORTED.map(Features::release) {
         gauge!("coffer_release_in_force", "release" => release).set(flag(release == in_force.release()));
     }
 }
 
 fn take_raft(serving: &Serving) {
     let raft = serving.view();
-    show_release(serving.reported_features());
+    show_release(serving.features());
     for (name, role) in ROLES {
         gauge!("coffer_raft_role", "role" => name).set(flag(raft.role() == role));
     }

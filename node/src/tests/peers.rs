@@ -100,21 +100,23 @@ async fn a_broken_append_ends_its_stream_after_the_answers_before_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_snapshot_is_refused_and_leaves_the_member_as_it_was() {
+async fn a_broken_copy_is_refused_and_leaves_the_member_as_it_was() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let member = &set.members[0];
     let mut client = raft_client(&member.address);
     let generation = member.serving().keyring.generation();
     let applied = member.serving().engine.databases().applied();
-    let trailer = pb::SnapshotMessage {
-        body: Some(pb::snapshot_message::Body::Trailer(pb::SnapshotTrailer::default())),
-    };
-    for messages in [Vec::new(), vec![trailer], vec![pb::SnapshotMessage::default()]] {
+    let finish = pb::CopyStep { step: Some(pb::copy_step::Step::Finish(pb::SnapshotHeader::default())) };
+    for (messages, code) in [
+        (Vec::new(), Code::Aborted),
+        (vec![finish], Code::FailedPrecondition),
+        (vec![pb::CopyStep::default()], Code::InvalidArgument),
+    ] {
         let request = Route::new(&identity(&set.cluster, 9), 1)
             .of_founding(set.members[0].member.founding())
             .request(stream::iter(messages));
-        let refused = client.snapshot(request).await.unwrap_err();
-        assert_matches!(refused.code(), Code::InvalidArgument | Code::Aborted, "{refused:?}");
+        let refused = client.copy(request).await.unwrap_err();
+        assert_eq!(refused.code(), code, "{refused:?}");
     }
     // Installing a snapshot starts a new generation. The applied id may grow, because a leader writes its own records.
     assert_eq!(member.serving().keyring.generation(), generation);
@@ -160,7 +162,10 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
         vote: Some(pb::RecordVote { term: 1, member_id: 1, committed: false }),
         ..pb::VoteRequest::default()
     };
-    let request = Route::new(&identity(&set.cluster, 1), 8).request(vote);
+    let route = Route::new(&identity(&set.cluster, 1), 8);
+    let refused = raft_client(&address).vote(route.request(vote)).await.unwrap_err();
+    assert!(refused.message().starts_with("member 1 runs a release before 0.4.0"), "{refused:?}");
+    let request = route.of_founding(leader.founding()).request(vote);
     assert_eq!(raft_client(&address).vote(request).await.unwrap_err().code(), Code::Unavailable);
     set.stop().await;
 }

@@ -111,7 +111,7 @@ impl Drop for Member {
 pub fn command(action: Action, retry: Option<RetryId>) -> Command {
     Command {
         format: wire::FORMAT,
-        feature: coffer_storage::required_feature(&action),
+        feature: coffer_storage::FEATURE,
         time_ms: 1_700_000_000_000,
         retry,
         action: Some(action),

@@ -71,8 +71,7 @@ impl LogArchive {
         }
         let entries = self.databases.log().read_present(start..end, budget)?;
         let reaches_back = entries.first().is_some_and(|entry| entry.log_id.index == start);
-        // The entry's index decides, so that every leader ships the same bytes, and release 0.3.0 can restore all entries
-        // from before the upgrade.
+        // The entry's index decides, so that every leader ships the same bytes for the entries from before an upgrade.
         let archive = |entry: &Entry| {
             Ok(archived(entry, self.system.was_in_force(Feature::DetachedCustomData, entry.log_id.index)?))
         };

@@ -6,7 +6,7 @@ use coffer_proto::founding::Founding;
 use coffer_proto::internal::v1::{FoundingRecord, log_record::Change};
 
 use super::LogStore;
-use crate::{error::StorageError, raft_types::Features};
+use crate::error::StorageError;
 
 impl LogStore {
     /// The stored founding. A log without such a record has the default founding.
@@ -21,7 +21,7 @@ impl LogStore {
     }
 
     /// Stores the founding. Doesn't wait for the disk: records are written in order, so the founding is durable no later than any vote or
-    /// entry that follows. The default founding needs no record in a new log, which release 0.3.0 can therefore still read.
+    /// entry that follows.
     ///
     /// # Errors
     /// The log has failed earlier.
@@ -38,10 +38,6 @@ impl LogStore {
             lost_members: lost_members.into_iter().collect(),
         };
         let mut state = self.inner.writable()?;
-        if founding != Founding::default() {
-            // Release 0.3.0 can't read the record, so holding that release in force would keep no way back.
-            self.peer_memory().hold(Features::OWN);
-        }
         if state.founding != record {
             state.record(Change::Founding(record.clone()));
             state.founding = record;

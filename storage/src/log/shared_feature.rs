@@ -5,24 +5,12 @@ use crate::raft_types::{FEATURE, Features, Membership};
 
 impl PeerMemory {
     /// The highest feature version that all members support, including learners, as far as this member (`own_id`)
-    /// knows. A member that has not reported a version counts as the oldest, because the oldest releases never report
-    /// one.
+    /// knows. A member that has reported no version, or one from before an upgrade of all members at once, counts as a member
+    /// of the previous release.
     pub fn shared_features(&self, own_id: u64, membership: &Membership) -> Features {
         let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != own_id);
         let least = others.map(|id| self.feature(id)).min().unwrap_or(FEATURE);
-        Features::of(least).clamp(Features::OLDEST, self.own_features())
-    }
-
-    /// The lowest feature version among this program and the members that have reported one. Unlike
-    /// [`Self::shared_features`], this ignores members that have reported nothing, so it must not decide what may be
-    /// proposed.
-    pub fn reported_features(&self, membership: &Membership) -> Features {
-        membership
-            .nodes()
-            .map(|(id, _)| self.feature(*id))
-            .filter(|feature| *feature != 0)
-            .map(Features::of)
-            .fold(self.own_features(), Features::min)
+        Features::of(least).clamp(Features::PREVIOUS, self.own_features())
     }
 }
 
@@ -45,17 +33,17 @@ mod tests {
         let starts = |member, incarnation, feature| {
             memory.note(member, &PeerStamp { incarnation, feature, ..PeerStamp::default() });
         };
-        assert_eq!(shared(), Features::OLDEST, "no peer has reported a version");
+        assert_eq!(shared(), Features::PREVIOUS, "no peer has reported a version");
         starts(2, 1, FEATURE);
-        assert_eq!(shared(), Features::OLDEST, "the learner has not reported a version");
+        assert_eq!(shared(), Features::PREVIOUS, "the learner has not reported a version");
         memory.note_feature(3, FEATURE);
         assert_eq!(shared(), Features::OWN);
-        starts(3, 1, 0);
-        assert_eq!(shared(), Features::OLDEST, "the learner runs an old release after all");
+        starts(3, 1, 12);
+        assert_eq!(shared(), Features::PREVIOUS, "the learner was last heard before the upgrade");
         starts(3, 2, FEATURE + 1);
         assert_eq!(shared(), Features::OWN, "this program supports no higher version");
-        memory.hold(Features::of(FEATURE - 1));
-        assert_eq!(shared(), Features::of(FEATURE - 1), "this member holds the last release");
+        memory.hold(Features::PREVIOUS);
+        assert_eq!(shared(), Features::PREVIOUS, "this member holds the last release");
         memory.hold(Features::OWN);
         memory.note_feature(4, 0);
         assert_eq!(shared(), Features::OWN, "4 is not a member");

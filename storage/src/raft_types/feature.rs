@@ -1,116 +1,51 @@
-//! What the members of a replica set may use: the one place that compares feature versions.
+//! Feature versions: the one place that compares them.
 //!
-//! A release has one version, which covers all that it adds. Rolling upgrades come from 4, 5, 11, 12 and 13; data of every version opens.
+//! A release has one version, which covers all the formats that the release adds. Members of this release and of the
+//! [previous one](Features::PREVIOUS) can form a replica set, and stored data of every version opens.
 
 use crate::error::StorageError;
 
 /// The feature version of this program. A command that requires more is not applied, because members would diverge.
-pub const FEATURE: u32 = 14;
+pub const FEATURE: u32 = 15;
 
 /// Before a feature version: the id of the parameter which records that all members know it.
 const RECORD_PREFIX: &str = "featureVersion.";
 
-/// Something that older programs would refuse, or do differently.
+/// A difference between feature versions.
+///
+/// A feature that the previous release has is always in force. Such a feature stays here only while stored data from before the
+/// feature must be read as it was written, and its comment names that data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Users and their logins.
-    Users,
-    /// Backups.
-    Backups,
-    /// Collations, and filters and updates above 16 MiB.
-    Collations,
-    /// Key settings that require a private network.
-    PrivateNetworks,
-    /// Results of inserts with the time of their `_id`s.
-    TimedIds,
-    /// The leader evaluates commands, and the log contains their effects.
+    /// Scans test their matches in place. The updates and deletions in earlier logs end their windows by another count of steps.
     Effects,
-    /// New collections keep the order of insertion.
+    /// New collections keep the order of insertion. The commands in earlier logs create collections in the order of `_id`.
     InsertionOrder,
-    /// Transactions, `$$CLUSTER_TIME`, and parameters of the replica set.
-    Transactions,
-    /// Events, images and capped collections.
+    /// Writes record events. The commands in earlier logs record none.
     Streams,
-    /// Members can continue a command with whichever plan a leader has begun it.
-    Trials,
-    /// Snapshots are checked by CRC-32.
-    SnapshotCrc,
-    /// Views, time series and clustered collections; text, geospatial and wildcard indexes.
-    Kinds,
-    /// All of a MongoDB dump: custom roles, restrictions, SCRAM-SHA-1, UUIDs and buckets.
-    Dumps,
-    /// Snapshots with packed entries.
-    PackedSnapshots,
-    /// Streams hand out no token at the event of another collection.
-    OwnTokens,
-    /// The record of backups has deletions, which any leader finishes.
-    BackupDeletion,
-    /// An effect that is too large for one entry spans several.
-    SpanningEffects,
-    /// Customer keys in other services than AWS, and standby keys.
-    KeyServices,
-    /// Tenants: encrypted sections, and images in snapshots and backups.
+    /// The limit of databases is 10,000. The creations in earlier logs were refused from 1,024 databases on.
     Tenants,
-    /// Cluster times have the seconds of the wall clock.
+    /// Cluster times have the seconds of the wall clock. Earlier entries have no tick, and their times are in 1970.
     ClusterClock,
-    /// Documents of more than 100 levels, and `<>:|?` in the names of databases.
-    WiderLimits,
-    /// Members report their stored votes to a leader.
-    StoredVotes,
-    /// Large inserts into a time series store buckets.
-    Buckets,
-    /// Managed keys, quotas, logins, restores and erasure of tenants; their wraps are objects of their own in backups.
+    /// Streams hand out no token at the event of another collection. Tokens for earlier entries can name such an event.
+    OwnTokens,
+    /// Users don't count against the limit of system records. In earlier logs, users were refused at that limit.
     TenantLifecycle,
-    /// A member gets a copy one database at a time, with the log beside it.
-    Copies,
-    /// Indexes for vector and text search.
-    Search,
-    /// The log records its founding, and calls between members name it.
-    Foundings,
-    /// Members report their clocks, disks and priorities to each other.
-    Vitals,
-    /// A restore of a tenant records its copies and its undo point.
-    PrivateRestores,
-    /// Users' `customData` is in objects of its own in backups, which an erasure destroys.
+    /// Users' `customData` is in objects of its own in backups. The archived form of earlier entries contains that data.
     DetachedCustomData,
-    /// Backup stores in Google Cloud Storage and Azure Blob Storage.
-    CloudStores,
-    /// The leader executes the gRPC calls that followers forward.
-    ForwardedCalls,
-    /// The unflushed writes of small databases are stored in shared files, and followers leave such databases closed.
-    SharedBacklogs,
-    /// Search indexes have their second format, and an insert can leave documents for a further entry.
+    /// Search indexes have their second format. The commands in earlier logs build the first format.
     SecondSearchFormat,
 }
 
 impl Feature {
-    /// The first version that has it.
+    /// The first version that has this feature.
     pub const fn since(self) -> u32 {
         match self {
-            Self::Users | Self::Backups | Self::Collations | Self::PrivateNetworks | Self::TimedIds => 5,
             Self::Effects | Self::InsertionOrder => 7,
-            Self::Transactions => 8,
-            Self::Streams | Self::Trials | Self::SnapshotCrc => 9,
-            Self::Kinds => 10,
-            Self::Dumps | Self::PackedSnapshots => 11,
-            Self::OwnTokens
-            | Self::BackupDeletion
-            | Self::SpanningEffects
-            | Self::KeyServices
-            | Self::Tenants
-            | Self::ClusterClock
-            | Self::WiderLimits
-            | Self::StoredVotes
-            | Self::Buckets => 12,
-            Self::TenantLifecycle | Self::Copies | Self::Search => 13,
-            Self::Foundings
-            | Self::Vitals
-            | Self::PrivateRestores
-            | Self::DetachedCustomData
-            | Self::CloudStores
-            | Self::ForwardedCalls
-            | Self::SharedBacklogs
-            | Self::SecondSearchFormat => 14,
+            Self::Streams => 9,
+            Self::Tenants | Self::ClusterClock | Self::OwnTokens => 12,
+            Self::TenantLifecycle => 13,
+            Self::DetachedCustomData | Self::SecondSearchFormat => 14,
         }
     }
 }
@@ -120,24 +55,22 @@ impl Feature {
 pub struct Features(u32);
 
 impl Features {
-    /// Those of this program.
+    /// The features of this program.
     pub const OWN: Self = Self(FEATURE);
 
-    /// Those of the oldest programs that can be in a replica set with this one. They don't report their version.
-    pub const OLDEST: Self = Self(4);
+    /// The features of the previous release, the only other release whose members can be in a replica set with this program. The
+    /// version in force is never lower.
+    pub const PREVIOUS: Self = Self(14);
 
-    /// The features of each release.
-    pub const RELEASES: [Self; 4] = [Self::OLDEST, Self(12), Self(13), Self::OWN];
+    /// The features of the releases that can be in force.
+    pub const SUPPORTED: [Self; 2] = [Self::PREVIOUS, Self::OWN];
 
-    /// The features of the releases that a member can hold in force, so that the replica set can go back to them.
-    pub const HOLDABLE: [Self; 2] = [Self(13), Self::OWN];
-
-    /// Those of `version`.
+    /// The features of `version`.
     pub const fn of(version: u32) -> Self {
         Self(version)
     }
 
-    /// The number in commands, snapshots and messages.
+    /// The number in commands, copies and messages.
     pub const fn version(self) -> u32 {
         self.0
     }
@@ -174,18 +107,18 @@ impl Features {
         }
     }
 
-    /// The id of the parameter which records that all members have them; `None` if they have no parameters.
-    pub fn record_id(self) -> Option<String> {
-        self.has(Feature::Transactions).then(|| format!("{RECORD_PREFIX}{}", self.0))
+    /// The id of the parameter which records that all members have these features.
+    pub fn record_id(self) -> String {
+        format!("{RECORD_PREFIX}{}", self.0)
     }
 
     /// The ids of the parameters that each record that all members know `feature`. A new replica set has only that of its own version.
     pub(crate) fn record_ids_with(feature: Feature) -> impl Iterator<Item = String> {
-        (feature.since()..=FEATURE).filter_map(|version| Self(version).record_id())
+        (feature.since()..=FEATURE).map(|version| Self(version).record_id())
     }
 
-    /// Those that the parameter `id` records, if it is such a one.
-    pub(crate) fn of_record(id: &str) -> Option<Self> {
+    /// The features that the parameter `id` records; `None` for any other parameter.
+    pub fn of_record(id: &str) -> Option<Self> {
         id.strip_prefix(RECORD_PREFIX)?.parse().ok().map(Self)
     }
 }
@@ -197,7 +130,8 @@ mod tests {
     #[test]
     fn the_newest_features_are_those_of_this_release() {
         let minor = |release: &str| release.rsplit_once('.').unwrap().0.to_owned();
-        assert_eq!(minor(Features::of(u32::MAX).release()), minor(env!("CARGO_PKG_VERSION")));
+        assert_eq!(minor(Features::OWN.release()), minor(env!("CARGO_PKG_VERSION")));
+        assert_eq!(Features::PREVIOUS.version() + 1, FEATURE);
         assert_eq!([12, 13, 14].map(|version| Features::of(version).release()), ["0.2.0", "0.3.0", "0.4.0"]);
         assert_eq!([4, 5, 11].map(|version| Features::of(version).release()), ["0.1.0"; 3]);
     }

@@ -1,15 +1,12 @@
 //! Default collations, and rebuilds of indexes with newer collation data or keys.
 
-use std::collections::BTreeMap;
-
 use bson::{Document, doc};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
-    CollectionOptions, Command, CreateCollection, DeleteDocuments, IndexRecord, RecordVote, UpdateDocuments,
-    command::Action, snapshot_message::Body,
+    CollectionOptions, Command, CreateCollection, IndexRecord, UpdateDocuments, command::Action,
 };
 use coffer_search::Format;
-use openraft::{BasicNode, EntryPayload};
+use openraft::EntryPayload;
 use prost::Message;
 
 use super::{
@@ -19,14 +16,7 @@ use super::{
         stretch, update, window,
     },
 };
-use crate::{
-    Cancel, SnapshotSource,
-    instance::Key,
-    raft_types::{Membership, wire},
-    required_feature,
-    simulation::indexes::compare_indexes,
-    snapshot::PinnedDatabases,
-};
+use crate::{Cancel, instance::Key, raft_types::wire, simulation::indexes::compare_indexes};
 
 fn ignoring_case() -> Document {
     doc! {"locale": "en", "strength": 2}
@@ -171,42 +161,6 @@ fn dropping_an_index_ends_its_rebuild() {
     start_rebuild(&mut node);
     node.run(drop_indexes(db, "c", Vec::new()));
     assert_eq!(versions(&node, db), [1]);
-}
-
-#[test]
-fn collations_other_than_simple_require_feature_version_five() {
-    assert_eq!(required_feature(&create(1)), 5);
-    for (options, expected) in [(doc! {"locale": "simple"}, 3), (ignoring_case(), 5)] {
-        let actions = [
-            Action::Update(UpdateDocuments {
-                collation: bytes(&options),
-                ..update(1, "c", doc! {}, doc! {})
-            }),
-            Action::Delete(DeleteDocuments { collation: bytes(&options), ..delete(1, "c", doc! {}) }),
-            create_indexes(1, "c", &[doc! {"key": {"s": 1}, "collation": options}]),
-        ];
-        assert_eq!(actions.map(|action| required_feature(&action)), [expected; 3]);
-    }
-}
-
-#[test]
-fn snapshots_require_feature_version_five_once_all_members_have_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut node = TestNode::open(dir.path(), 1);
-    let members = BTreeMap::from([1, 2].map(|id| (id, BasicNode::new("a:1"))));
-    let entry = node.append(EntryPayload::Membership(Membership::new(vec![[1, 2].into()], members).unwrap()));
-    node.engine.applier().apply(&entry).unwrap();
-    let vote = wire::vote_from_pb(&RecordVote { term: 1, member_id: 1, committed: true });
-    for feature in [4, 5] {
-        node.log.peer_memory().note_feature(2, feature);
-        let mut first = None;
-        let source = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
-        let sent = source.send_messages(&vote, |message| {
-            first = message.body;
-            false
-        });
-        assert!(sent.is_ok() && matches!(first, Some(Body::Header(header)) if header.feature == feature));
-    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Random commands on three members that apply them in different batches, restart, and receive snapshots: their final
+//! Random commands on three members that apply them in different batches, restart, and receive copies: their final
 //! states are equal, and every index equals one rebuilt from its documents.
 
 use bson::{Bson, Document, doc};
@@ -14,14 +14,12 @@ use super::{
     commands::{
         bytes, create_database, create_indexes, delete, drop_indexes, index, insert, stretch, update, window,
     },
-    conformance::carry_over,
+    copies::send_copy,
 };
-use crate::required_feature;
 use crate::{
     Cancel,
-    raft_types::{Entry, Proposal, wire},
-    simulation::indexes::compare_indexes,
-    snapshot::{PinnedDatabases, SnapshotSource},
+    raft_types::{Entry, wire},
+    simulation::{commands::old_proposal, indexes::compare_indexes},
 };
 
 const SEEDS: u64 = 6;
@@ -148,9 +146,9 @@ fn one_life(seed: u64) {
     let mut log = vec![leader.append(EntryPayload::Blank)];
     leader.engine.applier().apply(&log[0]).unwrap();
     let run = |leader: &mut TestNode, log: &mut Vec<Entry>, action: Action| {
-        let feature = required_feature(&action);
-        let command = Command { format: wire::FORMAT, feature, action: Some(action), ..Command::default() };
-        let entry = leader.append(EntryPayload::Normal(Proposal::new(&command)));
+        // Members evaluate the commands in logs of 0.1.0.
+        let command = Command { format: wire::FORMAT, action: Some(action), ..Command::default() };
+        let entry = leader.append(EntryPayload::Normal(old_proposal(&command)));
         log.push(entry.clone());
         leader.engine.applier().apply(&entry).unwrap().0
     };
@@ -174,12 +172,9 @@ fn one_life(seed: u64) {
             compare_indexes(&leader.engine).unwrap();
         }
     }
-    // The third member receives a snapshot and continues from there.
+    // The third member receives a copy and continues from there.
     let received = TestNode::open(dir.path(), 3);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
-    let snapshot = carry_over(&view, &received.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&received.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&leader, &received);
     for _ in 0..40 {
         let action = command(&mut rng, db, &leader);
         run(&mut leader, &mut log, action);

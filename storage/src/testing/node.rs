@@ -13,7 +13,7 @@ use openraft::{
 use crate::{
     LogStore, StorageError, StorageOptions,
     engine::Engine,
-    raft_types::{Entry, FEATURE, LogId, Proposal, wire},
+    raft_types::{Entry, FEATURE, Features, LogId, Proposal, wire},
     sequencer::{Grouping, Request, Sequencer, Step, confirmed, database_of},
 };
 
@@ -105,7 +105,9 @@ impl TestNode {
             let first = self.append(EntryPayload::Blank);
             self.engine.applier().apply(&first).unwrap();
         }
-        let (proposal, evaluated) = match database_of(&command) {
+        // The logs of 0.1.0 contain commands, which every member evaluates.
+        let is_sequenced = Features::of(command.feature).release() != "0.1.0";
+        let (proposal, evaluated) = match database_of(&command).filter(|_| is_sequenced) {
             None => (Proposal::new(&command), Vec::new()),
             Some(database) => {
                 let request = Request::new(self.term, vec![command], Grouping::Pipelined);

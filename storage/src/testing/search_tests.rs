@@ -18,7 +18,7 @@ use super::{
     read_tests::drain,
 };
 use crate::{
-    FEATURE, Features,
+    FEATURE,
     engine::{AggregateQuery, Cancel},
     instance::Key,
 };
@@ -186,12 +186,7 @@ fn an_index_of_release_0_3_serves_until_it_is_built_again_in_the_new_format() {
     texts.node.feature = 13;
     texts.define(SearchIndexChange::Create, "default", "lucene.french");
     build_all(&mut texts.node, 0);
-    let refused =
-        texts.try_define(SearchIndexChange::Create, "new", &doc! { "mappings": {}, "storedSource": true });
-    assert!(refused.error.unwrap().message.contains("finish the upgrade"));
-    let next_rebuild =
-        |texts: &Texts| texts.node.engine.catalogs().next_rebuild(Features::of(texts.node.feature));
-    assert_eq!(next_rebuild(&texts), None, "an older member could not read the new format");
+    let next_rebuild = |texts: &Texts| texts.node.engine.catalogs().next_rebuild();
 
     texts.node.feature = FEATURE;
     let rebuild = next_rebuild(&texts).unwrap();
@@ -235,7 +230,7 @@ fn a_large_vector_index_of_release_0_3_serves_until_it_has_partitions() {
     let flat_keys = texts.index_keys();
 
     texts.node.feature = FEATURE;
-    let rebuild = texts.node.engine.catalogs().next_rebuild(Features::OWN).unwrap();
+    let rebuild = texts.node.engine.catalogs().next_rebuild().unwrap();
     texts.node.run(Action::BuildIndex(rebuild));
     assert_serves(&texts, "BUILDING");
     build_all(&mut texts.node, 0);

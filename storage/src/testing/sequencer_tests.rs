@@ -336,15 +336,6 @@ fn the_pieces_of_an_interrupted_write_go_with_the_next_one() {
 }
 
 #[test]
-fn older_members_evaluate_a_command_whose_effect_fits_no_entry() {
-    let (mut leader, mut request) = large_insert();
-    request.commands[0].feature = Feature::SpanningEffects.since() - 1;
-    let (proposal, results) = proposed(leader.node.sequence(&mut leader.sequencer, &request));
-    assert!(results.is_empty() && matches!(proposal.decode().unwrap().action, Some(Action::Insert(_))));
-    assert_eq!(leader.commit(proposal).inserted, 1);
-}
-
-#[test]
 fn readers_see_no_write_before_its_index() {
     let mut leader = Leader::new();
     let inserts = (0..3)

@@ -213,7 +213,7 @@ fn a_write_without_events_is_a_gap_for_those_before_it() {
     let mut stream = member.watch(collection(), Start::Now);
     member.node.feature = FEATURE;
     member.insert(a, "c", [2]);
-    // While a new member has not reported its version, members evaluate commands themselves.
+    // A leader of 0.1.0 used the lowest version while a new member had not reported its own.
     member.node.feature = 4;
     member.insert(a, "c", [3]);
     assert_eq!(summarize(&member.read(&mut stream).unwrap()), "insert 2, insert 3");

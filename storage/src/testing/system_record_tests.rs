@@ -9,15 +9,13 @@ use openraft::EntryPayload;
 use super::{
     TestNode,
     commands::{create_database, insert, put_system},
-    conformance::carry_over,
+    copies::send_copy,
 };
 use crate::Features;
-use crate::required_feature;
 use crate::{
     SystemKind,
     error::StorageError,
     raft_types::{Entry, FEATURE, Membership, Proposal, wire},
-    snapshot::{PinnedDatabases, SnapshotSource},
 };
 
 fn node(dir: &std::path::Path, id: u64) -> TestNode {
@@ -144,10 +142,7 @@ fn records_survive_a_crash_and_are_part_of_a_snapshot() {
     put(&mut follower, put_system(SystemKind::Alert, "of another log", 0, b""));
     let mut changes = follower.engine.system().changes();
     changes.mark_unchanged();
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
-    let snapshot = carry_over(&view, &follower.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&leader, &follower);
     assert_eq!(value(&follower, SystemKind::Settings, ""), expected);
     assert_eq!(value(&follower, SystemKind::Alert, "of another log"), None);
     assert!(changes.has_changed().unwrap());
@@ -174,11 +169,11 @@ fn the_version_in_force_is_that_of_the_log_whoever_was_not_heard() {
     node.append(EntryPayload::Blank);
     let nodes = std::collections::BTreeMap::from([1, 2].map(|id| (id, openraft::BasicNode::new("a:1"))));
     let membership = Membership::new(vec![[1, 2].into()], nodes).unwrap();
-    assert_eq!(node.engine.system().features_in_force(1, &membership), Features::OLDEST);
-    for (feature, in_force) in [(FEATURE - 1, FEATURE - 1), (FEATURE, FEATURE), (FEATURE - 2, FEATURE)] {
-        let id = Features::of(feature).record_id().unwrap();
+    assert_eq!(node.engine.system().features_in_force(1, &membership), Features::PREVIOUS);
+    let previous = Features::PREVIOUS.version();
+    for (feature, in_force) in [(11, previous), (previous, previous), (FEATURE, FEATURE), (12, FEATURE)] {
+        let id = Features::of(feature).record_id();
         let record = Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[]));
-        assert_eq!(required_feature(&record), feature, "older programs must refuse it");
         node.run(record);
         assert_eq!(node.engine.system().features_in_force(1, &membership).version(), in_force);
     }

@@ -13,7 +13,6 @@ use super::{
         with_retry,
     },
 };
-use crate::Feature;
 use crate::simulation::indexes::compare_indexes;
 
 fn node() -> (tempfile::TempDir, TestNode, u64) {
@@ -220,8 +219,8 @@ fn plans_of_several_scans_go_on_where_they_were() {
     let expected = find(&node, db, "c", either.clone(), |_| ()).unwrap().len() as u64;
     let many =
         UpdateDocuments { multi: true, ..update(db, "c", either.clone(), doc! {"$inc": {"count": 1}}) };
-    // With trials, so few matches are taken in the order of their records, which is one scan.
-    let newest = std::mem::replace(&mut node.feature, Feature::Trials.since() - 1);
+    // A leader's trial would take so few matches in the order of their records, in one scan. Commands in old logs have no trials.
+    let newest = std::mem::replace(&mut node.feature, 8);
     let (sum, way) = run_parts(&mut node, many, 4);
     node.feature = newest;
     assert_eq!((code(&sum), sum.modified, way.scans), (0, expected, 2));

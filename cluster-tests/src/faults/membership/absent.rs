@@ -15,7 +15,6 @@ use super::super::calls::operator;
 use super::super::{ClusterUnderTest, Fault, Injection, leader};
 use super::change::{add_learner, retire, unfit};
 use crate::wait::POLL;
-use crate::workloads::COMMAND_NOT_SUPPORTED;
 
 /// The database of the transaction that shows the majority to work.
 const DATABASE: &str = "chaos-absent";
@@ -100,9 +99,6 @@ impl Fault for StartWithout {
                     return Ok(Injection::Installed(format!(
                         "member {successor} leads without member {absent}"
                     )));
-                }
-                Err(error) if error.code() == Some(COMMAND_NOT_SUPPORTED) => {
-                    bail!("without member {absent}, a majority refuses transactions: {error}")
                 }
                 Err(_) => sleep(POLL).await,
             }

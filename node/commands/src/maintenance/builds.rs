@@ -57,11 +57,9 @@ impl Builder {
         let mut series =
             self.series.take().unwrap_or(Series { last_index, others_wrote: None, is_alone: false });
         let idle = Next::After(poll_interval(serving));
-        // Rebuilds use only what all members know.
-        let features = serving.features();
         let due = with_engine(serving, move |engine| {
             let catalogs = engine.catalogs();
-            Ok(catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild(features)))
+            Ok(catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild()))
         });
         let Some(mut stretch) = due.await? else { return Ok(idle) };
         let began = Instant::now();

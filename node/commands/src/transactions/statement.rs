@@ -137,7 +137,7 @@ impl SessionTransaction {
         if let Action::Insert(insert) = &mut action {
             insert.documents.iter_mut().for_each(|document| *document = Bytes::copy_from_slice(document));
         }
-        let command = proposer.command(action)?;
+        let command = proposer.command(action);
         let engine = &serving.engine;
         let conflict_deadline = deadline.within(RESTART_WAIT);
         loop {

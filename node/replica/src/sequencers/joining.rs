@@ -19,11 +19,11 @@ const MAX_CALLS: usize = 64;
 /// The maximum number of documents in an insert that shares an entry with other calls.
 const MAX_DOCUMENTS: usize = 8;
 
-/// Returns the command of `request` if it may share an entry with other calls: a single small insert that the leader
-/// evaluates, and that has not waited for a lock.
+/// Returns the command of `request` if it may share an entry with other calls: a single small insert that has
+/// not waited for a lock.
 pub(super) fn joinable(request: &Request) -> Option<&Command> {
     let is_small = |command: &&Command| matches!(&command.action, Some(Action::Insert(insert)) if insert.documents.len() <= MAX_DOCUMENTS);
-    let may_join = request.grouping == Grouping::Alone && request.turn.is_none() && request.is_evaluated();
+    let may_join = request.grouping == Grouping::Alone && request.turn.is_none();
     request.commands.first().filter(|_| may_join).filter(is_small)
 }
 

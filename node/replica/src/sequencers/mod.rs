@@ -482,13 +482,7 @@ impl Task {
             }
             Ok(Step::Propose(proposal, results)) => {
                 job.trace.iter().for_each(|trace| trace.add_writes(job.joined.len()));
-                let proposal = match &job.work {
-                    // Older members evaluate the command themselves, and take `$$NOW` from its time. That must be equal
-                    // in all windows of a write, so the log must not replace it.
-                    Work::Write(request, _) if !request.is_evaluated() => proposal,
-                    _ => proposal.dated_by_log(),
-                };
-                let (mut queued, answer) = Queued::new(proposal, job.work.term(), job.trace);
+                let (mut queued, answer) = Queued::new(proposal.dated_by_log(), job.work.term(), job.trace);
                 queued.occupy(thread);
                 queued.count_in(&self.in_flight);
                 if let Work::Commit(_, loans) = &job.work {

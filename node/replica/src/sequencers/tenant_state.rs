@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, PutSystemRecord, TenantRecord};
 use coffer_storage::SystemKind;
 use prost::Message;
@@ -15,7 +14,7 @@ use super::Work;
 use crate::Boxed;
 use crate::error::{LeaderHint, ServiceError, interrupted};
 use crate::log_clock::term_that_has_begun;
-use crate::propose::command;
+use crate::propose::record_command;
 use crate::serving::Serving;
 use crate::submission::{applied, in_time, queue, sequenced};
 use crate::system_records::{self, Expect, PutError, revision_after, with_condition};
@@ -66,7 +65,7 @@ impl Serving {
             let loan = sequenced(self.sequencers.submit(*database, Work::Lend(term), None)?);
             drop(in_time(&self.raft, deadline, loan).await?);
         }
-        let answer = queue(self, &command(Action::PutSystemRecord(record)), term, None).await;
+        let answer = queue(self, &record_command(record), term, None).await;
         let answered = tokio::spawn(async move {
             let result = applied(answer).await;
             drop(closed_gate);

@@ -21,7 +21,7 @@ pub struct PeerAnswer {
     pub record: Answer,
     /// The highest feature version that the peer lets come into force.
     pub feature: u32,
-    /// The highest feature version that the peer's program supports.
+    /// The highest feature version that the peer's program supports; 0 if the program is older than release 0.4.0.
     pub program_feature: u32,
     /// Whether the peer's replica set was recovered from a survivor.
     pub was_recovered: bool,
@@ -72,17 +72,13 @@ pub async fn ask_peer_record(
     let named = Founding::from_metadata(response.metadata());
     let pb::RecallResponse { answer, feature, program_feature, standing } = response.into_inner();
     let record = answer.ok_or(PeerRecordError::Unknown)?;
-    // A peer of release 0.3.0 names no founding, and answers from its records whatever the caller's founding is.
-    let has_cluster =
-        matches!(record, Answer::Remembered(_) | Answer::NeverSeen(pb::NeverSeen { has_cluster: true }));
-    let theirs = named.or((has_cluster && program_feature == 0).then(Founding::default));
-    let other_founding = theirs.filter(|theirs| member.founding().is_some_and(|own| own != *theirs));
+    let other_founding = named.filter(|theirs| member.founding().is_some_and(|own| own != *theirs));
     let was_recovered = named.is_some_and(|founding| founding.recoveries > 0);
     Ok(PeerAnswer {
         record,
         was_recovered,
         feature,
-        program_feature: program_feature.max(feature),
+        program_feature,
         other_founding,
         standing: standing.filter(|_| other_founding.is_none()),
     })

@@ -5,8 +5,6 @@
 //! - Apply *defers* the sections of a closed database: they wait in its backlog until somebody reads the database, or the
 //!   backlog has grown too large.
 //! - A checkpoint stores such backlogs, and the unflushed sections of small open databases, in one shared file.
-//!
-//! Release 0.3.0 can't read shared files, so all this begins only when the log has recorded that every member is newer.
 
 use std::{
     path::PathBuf,
@@ -18,14 +16,12 @@ use std::{
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{BacklogPart, CheckpointDatabase, SealedSection};
-use parking_lot::Mutex;
 
 use super::{DatabaseSlot, Databases, LatePin};
 use crate::{
-    engine::records::{ADMIN, has_recorded},
+    engine::records::ADMIN,
     error::StorageError,
     instance::{DatabaseInstance, SharedFiles},
-    raft_types::Feature,
 };
 
 /// A database whose tables take fewer bytes is small.
@@ -39,9 +35,6 @@ pub type Replay = fn(&Databases, &Arc<DatabaseInstance>, &[BacklogPart]) -> Resu
 pub(super) struct Sharing {
     /// False in an engine whose directory is read or copied by other means afterwards, as in a restore.
     is_allowed: AtomicBool,
-    is_in_force: AtomicBool,
-    /// The number of changes to system records at which the feature was last found not to be in force.
-    checked_at: Mutex<Option<u64>>,
     /// The size of the sections that were deferred since the last checkpoint began. They are in memory until a checkpoint ends.
     pub(super) deferred_bytes: AtomicU64,
 }
@@ -56,7 +49,7 @@ fn is_small(note: &CheckpointDatabase) -> bool {
 }
 
 impl Backlogs<'_> {
-    /// Lets this engine use shared files, once all members know them. The admin database must be published.
+    /// Lets this engine use shared files.
     pub fn allow_sharing(self) {
         self.0.sharing.is_allowed.store(true, Ordering::Release);
     }
@@ -77,22 +70,7 @@ impl Backlogs<'_> {
 
     /// Whether a checkpoint may write shared files.
     pub fn can_be_shared(self) -> bool {
-        let Sharing { is_allowed, is_in_force, checked_at, .. } = &self.0.sharing;
-        if !is_allowed.load(Ordering::Acquire) {
-            return false;
-        }
-        if !is_in_force.load(Ordering::Acquire) {
-            let changes = self.0.system_change_count();
-            // A member that can't read its admin database is about to stop.
-            let is_recorded = || {
-                let recorded =
-                    self.0.state(ADMIN).and_then(|admin| has_recorded(&admin, Feature::SharedBacklogs));
-                recorded.unwrap_or(false)
-            };
-            let has_changed = checked_at.lock().replace(changes) != Some(changes);
-            is_in_force.fetch_or(has_changed && is_recorded(), Ordering::AcqRel);
-        }
-        is_in_force.load(Ordering::Acquire)
+        self.0.sharing.is_allowed.load(Ordering::Acquire)
     }
 
     /// Whether small writes go to backlogs. A member with few databases opens and flushes them all at little cost.

@@ -26,8 +26,8 @@ use crate::{
 /// # Errors
 /// The disk fails.
 pub fn records_events(state: &State, command: &Command) -> Result<bool, StorageError> {
-    // Commands have a lower version while a new member has not reported its own, and streams must not end for that. No
-    // member without events can have got past those that are there.
+    // In logs of 0.1.0, commands have a lower version while a new member had not reported its own. Those commands were
+    // recorded if the database had events already.
     Ok(!command.skips_events
         && (Features::of(command.feature).has(Feature::Streams) || state.get(Key::EVENT_LOG)?.is_some()))
 }

@@ -6,14 +6,13 @@ use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CollectionRecord, CommandResult, DocumentFailure, InsertDocuments};
 
 use super::{
-    Evaluation,
+    Evaluation, Evaluator,
     explanation::explain_failures,
     refusal::{command_error, separate},
     time_series::by_time,
     writer::Writer,
 };
 use crate::{
-    Feature,
     error::StorageError,
     instance::{CollectionCatalog, CollectionId},
 };
@@ -72,8 +71,8 @@ fn insert_in_order(
             .for_each(|bytes| tracing::info!(document = ?decode_document(bytes), "inserting"));
     }
     let mut error_bytes = 0;
-    // A leader of an earlier release would take the stored result of a part for that of all documents.
-    let may_leave_some = evaluation.features.has(Feature::SecondSearchFormat);
+    // An insert that stands in an old log as a command was applied whole.
+    let may_leave_some = evaluation.evaluator != Evaluator::Members;
     let mut writer = Writer::new(evaluation, record, action.bypass_validation);
     let count = if may_leave_some { writer.fitting(&action.documents)? } else { action.documents.len() };
     let documents = &action.documents[..count];

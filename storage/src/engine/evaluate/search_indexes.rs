@@ -36,7 +36,7 @@ const MAX_ANALYZER_BYTES: usize = 32 << 20;
 /// The command itself takes the first step of a build, so that the index of a small collection is ready at once.
 const FIRST_STEP: StepLimits = StepLimits { documents: 1000, bytes: 2 << 20 };
 
-/// The format of the search indexes that are built while `features` are in force.
+/// The format of the search indexes that a command with `features` builds.
 pub fn search_format(features: Features) -> Format {
     if features.has(Feature::SecondSearchFormat) { Format::Second } else { Format::First }
 }
@@ -178,7 +178,7 @@ fn add(
     begin(evaluation, collection, id, given, record).map(|()| id)
 }
 
-/// Saves a new version of an index in the format that all members know, and takes the first step of its build.
+/// Saves a new version of an index in the format of the command's version, and takes the first step of its build.
 fn begin(
     evaluation: &mut Evaluation<'_>,
     collection: &CollectionRecord,
@@ -187,16 +187,7 @@ fn begin(
     record: SearchIndexRecord,
 ) -> Result<(), StorageError> {
     let format = search_format(evaluation.features);
-    let definition = parse_search_definition(&given, format).map_err(
-        |error| match parse_search_definition(&given, Format::LATEST) {
-            Ok(_) => DocumentError::bad_value(format!(
-                "the definition needs release {} on all members: finish the upgrade first. Until then: {}",
-                Features::OWN.release(),
-                error.message
-            )),
-            Err(latest) => latest,
-        },
-    )?;
+    let definition = parse_search_definition(&given, format)?;
     admit_analyzers(evaluation, &definition)?;
     let record = SearchIndexRecord { entries_format: format as u32, ..record };
     build_step(evaluation, collection, &SearchIndex { id, given, definition, record }, FIRST_STEP)

@@ -16,7 +16,6 @@ use coffer_proto::{
 use prost::Message;
 
 use super::Grouping;
-use crate::Feature;
 use crate::{
     engine::{
         apply::{MIN_DELTA_BYTES, kind_of, numbered, pieces, to_section},
@@ -149,21 +148,20 @@ impl Draft {
         Ok(Added::Yes)
     }
 
-    /// The entry, with the seed of its `first` command; its link; its changes unless it is a barrier; and the results.
+    /// The entry, with the seed and the feature version of its `first` command; its link; its changes unless it is a barrier; and the results.
     pub fn finish(
         self,
         database: DatabaseId,
         first: &Command,
     ) -> (Command, Link, Option<Arc<Changes>>, Vec<CommandResult>) {
         let changes = self.changes.unwrap_or_default();
-        let feature = if self.events.is_some() { Feature::Streams.since() } else { Feature::Effects.since() };
         let sections = vec![to_section(database, &changes, &self.replaced, self.events.map(numbered))];
         let names_collection =
             matches!(first.action, Some(Action::DropCollection(_) | Action::RenameCollection(_)));
         let cause = names_collection.then(|| Box::new(first.clone()));
         let entry = Command {
             format: wire::FORMAT,
-            feature,
+            feature: first.feature,
             now_ms: self.now_ms,
             seed: first.seed,
             action: Some(Action::Effects(Box::new(Effects { sections, kind: self.kind.into(), cause }))),
@@ -201,7 +199,6 @@ pub fn preceding(entry: &mut Command, has_left: bool) -> Vec<Command> {
     if is_too_large {
         sections.extend(pieces::split(&effects.sections[0]));
         effects.sections = Vec::from_iter(sections.pop());
-        entry.feature = Feature::SpanningEffects.since();
     }
     let Command { format, feature, now_ms, seed, .. } = *entry;
     let entry_of = |section| {

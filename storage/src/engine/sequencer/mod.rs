@@ -8,7 +8,7 @@
 //!   term has begun: the published state has all entries of earlier ones.
 //! - A proposal that follows a refused one doesn't reach the log: they form a chain.
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
-//!   deletion, a drop, a conversion, or a command that older members evaluate.
+//!   deletion, a drop or a conversion.
 //! - The write of a client passes the gate of its tenant in the step that proposes it.
 //! - Of a tenant's database, nothing but its drop reaches the log unsealed.
 
@@ -43,8 +43,6 @@ use super::{
     state::{Changes, State},
     transaction::{Holder, Queued, TransactionManager},
 };
-use crate::Feature;
-use crate::Features;
 use crate::instance::Key;
 use crate::meter::Meter;
 use crate::{
@@ -152,9 +150,9 @@ pub fn database_of(command: &Command) -> Option<DatabaseId> {
 
 /// Whether requests can be evaluated without a blocking thread.
 pub fn are_short<'a>(manager: &TransactionManager, requests: impl Iterator<Item = &'a Request>) -> bool {
-    let evaluated = requests.filter(|request| request.is_evaluated()).flat_map(|request| &request.commands);
+    let commands = requests.flat_map(|request| &request.commands);
     let mut costs =
-        evaluated.map(|command| Some(command.encoded_len() * cost_of_byte(manager.databases(), command)?));
+        commands.map(|command| Some(command.encoded_len() * cost_of_byte(manager.databases(), command)?));
     costs.try_fold(SHORT_BYTES, |left, cost| left.checked_sub(cost?)).is_some()
 }
 
@@ -193,11 +191,6 @@ impl Request {
             _ => Ok(()),
         }
     }
-
-    /// Whether all members know effects.
-    pub fn is_evaluated(&self) -> bool {
-        self.commands.first().is_some_and(|command| Features::of(command.feature).has(Feature::Effects))
-    }
 }
 
 impl Sequencer {
@@ -215,10 +208,10 @@ impl Sequencer {
 
     /// Whether `request` has to wait until a barrier is applied or refused.
     pub fn is_blocked(&mut self, manager: &TransactionManager, request: &Request) -> bool {
-        self.is_blocked_in(manager, request.term) && request.is_evaluated()
+        self.is_blocked_in(manager, request.term)
     }
 
-    /// Whether an evaluation in `term` has to.
+    /// Whether an evaluation in `term` has to wait until a barrier is applied or refused.
     pub fn is_blocked_in(&mut self, manager: &TransactionManager, term: u64) -> bool {
         if term > self.term {
             let ended = std::mem::replace(self, Self { term, ..Self::new(self.database) });
@@ -254,7 +247,7 @@ impl Sequencer {
         let is_drop = matches!(command.action, Some(Action::DropDatabase(_)));
         let is_conversion = matches!(command.action, Some(Action::ConvertDatabase(_)));
         let is_of_tenant = databases.tenant_of(self.database).is_some();
-        if is_conversion || (is_of_tenant && (is_drop || !request.is_evaluated())) {
+        if is_conversion || (is_of_tenant && is_drop) {
             return match self.command_of_tenant(manager, request) {
                 // Members refuse it.
                 Err(StorageError::DatabaseNotFound(_)) if is_conversion => {
@@ -265,7 +258,7 @@ impl Sequencer {
                 step => stop_on_fault(manager, step),
             };
         }
-        if !request.is_evaluated() || is_drop {
+        if is_drop {
             return Ok(self.unevaluated(manager, request, command));
         }
         // A database's id is the index of its creation: only from there on does its absence mean a drop.
@@ -293,10 +286,6 @@ impl Sequencer {
         manager: &TransactionManager,
         request: &Request,
     ) -> Result<Step, StorageError> {
-        // It was made before the upgrade that tenants need was complete, and its client retries it.
-        if !Features::of(request.commands[0].feature).has(Feature::Tenants) {
-            return Ok(Step::TermEnded);
-        }
         if self.pending.is_empty() {
             let command = tenants::complete(manager.databases(), request.commands[0].clone())?;
             return Ok(self.unevaluated(manager, request, &command));
@@ -323,9 +312,8 @@ impl Sequencer {
             "nothing is evaluated behind a barrier"
         );
         let is_single = !matches!(request.grouping, Grouping::Shared { .. });
-        let may_span = is_single && Features::of(request.commands[0].feature).has(Feature::SpanningEffects);
-        let has_left_pieces = may_span && !self.has_tidied && state.get(&Key::piece(0))?.is_some();
-        let mut draft = Draft::new(may_span);
+        let has_left_pieces = is_single && !self.has_tidied && state.get(&Key::piece(0))?.is_some();
+        let mut draft = Draft::new(is_single);
         let continuation = &request.continuation;
         let (evaluator, leading) = match request.grouping {
             Grouping::Pipelined => (Evaluator::Leader, Leading::default()),
@@ -388,13 +376,8 @@ impl Sequencer {
                 }
                 // Apply gives every stored result its log index, so its first try is pending.
                 Ok(Added::Repeated) if is_single => return Ok(self.wait_for_pending()),
-                Ok(Added::Unfinished(_) | Added::Repeated | Added::TooLarge) => {
-                    if is_single && state.instance.tenant_key().is_some() {
-                        // Only under the rules of older members, as in `command_of_tenant`.
-                        return Ok(Step::TermEnded);
-                    }
-                    return Ok(self.unevaluated(manager, request, command));
-                }
+                // Only a shared command gets here, because a single command can span entries.
+                Ok(Added::Unfinished(_) | Added::Repeated | Added::TooLarge) => return Ok(Step::Unshared),
                 Err(error) => return Err(error),
             }
         }
@@ -403,8 +386,8 @@ impl Sequencer {
             (1..=request.commands.len()).contains(&results.len()),
             "each command of an entry has a result"
         );
-        self.has_tidied |= may_span;
-        let mut earlier = if may_span { preceding(&mut entry, has_left_pieces) } else { Vec::new() };
+        self.has_tidied |= is_single;
+        let mut earlier = if is_single { preceding(&mut entry, has_left_pieces) } else { Vec::new() };
         let time_ms = request.commands.iter().map(|command| command.time_ms).max().unwrap_or(0);
         earlier.iter_mut().chain([&mut entry]).try_for_each(|entry| tenants::seal(entry, state, time_ms))?;
         let mut proposals: Vec<_> =
@@ -428,7 +411,7 @@ impl Sequencer {
         proposal.index().is_none() && !self.pending.iter().any(|pending| pending.position.is(proposal))
     }
 
-    /// Has a shared command sent alone. For any other, proposes `entry`: a drop, one for a missing database, or one for older members.
+    /// Has a shared command sent alone. For any other, proposes `entry`: a drop, a conversion, or a command for a missing database.
     fn unevaluated(&mut self, manager: &TransactionManager, request: &Request, entry: &Command) -> Step {
         match request.grouping {
             Grouping::Shared { .. } => Step::Unshared,

@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use coffer_keyring::planted;
-
 use super::{SystemCache, SystemRecords};
 use crate::{
     engine::records::SystemKind,
@@ -18,17 +16,19 @@ use crate::{
 pub type RecordedFeatures = SystemCache<Arc<[(Features, u64)]>>;
 
 impl SystemRecords {
-    /// The highest version with a record. A member that can't read them is about to stop.
+    /// The highest version with a record; `None` if there is no record, or if this member can't read the records and is about to stop.
     pub fn recorded_features(&self) -> Option<Features> {
         let highest = self.feature_records().ok()?.iter().map(|(features, _)| *features).max();
-        // Planted: a leader that has never heard of one member takes it for the oldest.
-        highest.filter(|_| !planted!(VersionGuessedFromPeers)).map(|features| features.min(Features::OWN))
+        highest.map(|features| features.min(Features::OWN))
     }
 
-    /// The version in force. Until the log has a record, it is what the member `own_id` has heard of its peers.
+    /// The version in force, which is never lower than [`Features::PREVIOUS`]. Until the log has a record, the version is what the
+    /// member `own_id` has heard of its peers.
     pub fn features_in_force(&self, own_id: u64, membership: &Membership) -> Features {
-        self.recorded_features()
-            .unwrap_or_else(|| self.databases.log().peer_memory().shared_features(own_id, membership))
+        match self.recorded_features() {
+            Some(recorded) => recorded.max(Features::PREVIOUS),
+            None => self.databases.log().peer_memory().shared_features(own_id, membership),
+        }
     }
 
     /// Whether all members knew `feature` before the entry `index`.

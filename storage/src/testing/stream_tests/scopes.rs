@@ -14,7 +14,7 @@ use crate::{
 
 impl Member {
     pub(super) fn record_feature(&mut self) {
-        let id = Features::OWN.record_id().unwrap();
+        let id = Features::OWN.record_id();
         self.node.run(Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[])));
     }
 }

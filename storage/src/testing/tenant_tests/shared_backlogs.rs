@@ -17,20 +17,16 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage},
 };
 
-use super::{
-    ACME, MARKER, Owner, entries, hashes, put, record, replicate, revoke,
-    travel::{send, view},
-    write,
-};
+use super::{ACME, MARKER, Owner, entries, hashes, put, record, replicate, revoke, travel::view, write};
 use crate::{
-    ADMIN, FEATURE, SnapshotSource, StorageError, StorageOptions,
+    ADMIN, FEATURE, StorageError, StorageOptions,
     engine::Committed,
     instance::opener::list,
     simulation::commands::record_own_features,
     testing::{
         TestNode,
         commands::{code, count, create_database, create_indexes, drop_database, insert, with_retry},
-        conformance::carry_over,
+        copies::send_copy,
         plain_keyring,
     },
 };
@@ -202,23 +198,6 @@ fn deferred_sections_ask_for_a_checkpoint_before_they_take_more_memory_than_writ
 }
 
 #[test]
-fn nothing_waits_in_a_backlog_while_an_older_release_may_return() {
-    let dir = tempfile::tempdir().unwrap();
-    let (mut leader, owner, of_tenant) = super::leader(dir.path());
-    let mut follower = TestNode::open(dir.path(), 2);
-    owner.grant(&follower);
-    let plain = leader.run(create_database("plain")).database_id;
-    for id in 0..2 {
-        close_all(&follower);
-        [of_tenant, plain].into_iter().for_each(|database| write(&mut leader, database, id));
-        replicate(&leader, &mut follower);
-        assert_eq!(open(&follower), [of_tenant, plain]);
-        checkpoint(&follower);
-        assert!(shared_files(&follower).is_empty());
-    }
-}
-
-#[test]
 fn a_checkpoint_costs_the_same_few_syncs_for_open_closed_and_locked_databases() {
     let mut pair = Pair::new(20);
     checkpoint(&pair.follower.node);
@@ -333,15 +312,13 @@ fn a_snapshot_carries_the_backlogs_in_shared_files_and_in_memory() {
     checkpoint(&pair.follower.node);
     pair.write_all(2);
     let third = TestNode::open(pair.dir.path(), 3);
-    send(&pair.follower.node, &third);
+    send_copy(&pair.follower.node, &third);
     pair.owner.grant(&third);
     pair.assert_has_all(&third);
 
     // A member that installs a snapshot loses its own shared files with the old generation.
     pair.all().into_iter().for_each(|database| write(&mut pair.leader.node, database, 3));
-    let snapshot = carry_over(&SnapshotSource::Pinned(view(&pair.leader.node)), &pair.follower.node.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&pair.follower.node.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&pair.leader.node, &pair.follower.node);
     assert!(shared_files(&pair.follower.node).is_empty());
     pair.owner.grant(&pair.follower.node);
     pair.assert_equal();

@@ -11,7 +11,6 @@ use super::{
     run::{NewKey, Run},
 };
 use crate::{
-    Feature,
     engine::{
         evaluate::{
             Evaluator,
@@ -41,7 +40,6 @@ pub fn for_insert(
     let is_sequenced = collection.next_sequence > 0;
     // Buckets are kept apart from those of the state, not from earlier ones of this command.
     let has_buckets = series.is_some()
-        && evaluation.features.has(Feature::Buckets)
         && evaluation.evaluator != Evaluator::Members
         && changes.with_prefix(Key::DOCUMENTS).next().is_none();
     let all = in_parts(documents.len(), MAX_BYTES, |places, room| {

@@ -138,14 +138,7 @@ pub enum WindowEnd {
 impl<'a> WriteTarget<'a> {
     pub fn new(evaluation: &Evaluation<'a>, record: &'a CollectionRecord) -> Self {
         let Evaluation { state, features, evaluator, worklist, .. } = *evaluation;
-        Self {
-            state,
-            record,
-            features,
-            evaluator,
-            worklist,
-            tries: evaluator != Evaluator::Members && features.has(Feature::Trials),
-        }
+        Self { state, record, features, evaluator, worklist, tries: evaluator != Evaluator::Members }
     }
 
     /// See [`Filter::for_indexes`], which a selection needs before it is searched.

@@ -13,7 +13,6 @@ use rand::{Rng, RngExt, seq::IndexedRandom};
 
 use super::*;
 use crate::{
-    Feature,
     engine::{
         evaluate::{Evaluator, Leading, evaluate},
         state::{Cancel, Changes, KeyScan, SharedIterator},
@@ -43,7 +42,8 @@ impl Twins {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let [mut plain, mut bucketed] = [1, 2].map(|id| TestNode::open(dir.path(), id));
-        plain.feature = Feature::Buckets.since() - 1;
+        // Release 0.1.0 has stored no buckets.
+        plain.feature = 11;
         let [id, _] = [&mut plain, &mut bucketed].map(|node| node.run(create_database("d")).database_id);
         let series = TimeSeries { time_field: "at".into(), meta_field: "of".into(), ..TimeSeries::default() };
         let options = Some(CollectionOptions { time_series: Some(series), ..CollectionOptions::default() });
@@ -198,9 +198,9 @@ fn a_write_sees_the_buckets_of_pending_ones() {
     let mut states = twins.states();
     for _ in 0..25 {
         let action = Some(twins.some_write(&mut random));
-        for (state, feature) in states.iter_mut().zip([twins.plain.feature, FEATURE]) {
-            let command = Command { feature, action: action.clone(), ..Command::default() };
-            let effect = evaluate(state, &command, 0, Evaluator::Leader, Leading::default()).unwrap();
+        for (state, evaluator) in states.iter_mut().zip([Evaluator::Members, Evaluator::Leader]) {
+            let command = Command { feature: FEATURE, action: action.clone(), ..Command::default() };
+            let effect = evaluate(state, &command, 0, evaluator, Leading::default()).unwrap();
             state.add(Arc::new(effect.changes));
         }
         assert_alike(&states, &mut random);
