@@ -7,7 +7,7 @@
 //! engine ────► one RocksDB per database, no WAL    replayed from the log after a crash
 //!   │
 //!   ├─ checkpoint   flushes, records, allows purging the log
-//!   ├─ snapshot     a pinned view, streamed to lagging members
+//!   ├─ snapshot     copies for lagging members, and pinned views for backups
 //!   └─ recovery     replays the log before openraft starts
 //!           every file ──► encrypted_fs ──► disk
 //! ```
@@ -74,7 +74,6 @@ pub use engine::{
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
 pub use instance::{APPLY_STALLS, DamageRecord, DamageReport, RepairStage, opener::remove_tree};
-pub use legacy::{needs_wider_limits, required_feature};
 pub use log::{LogStore, PeerMemory, WallClock, rolled_back};
 pub use options::{OPEN_DATABASE_BYTES, StorageOptions};
 pub use panics::{contain_panic, panic_is_contained};
@@ -82,7 +81,7 @@ pub use raft_types::{FEATURE, Feature, Features};
 pub use rotation::{KeyMaintenance, rebuild_form, remove_clear_copies};
 pub use snapshot::{
     CopyLink, CopyReceiver, CopySender, ImageRepair, PinnedDatabase, PinnedDatabases, Replacement,
-    SnapshotReceiver, SnapshotSource, read_export, send_image,
+    SnapshotSource, read_export, send_image,
 };
 pub use state_machine::StateMachine;
 pub use thresholds::Thresholds;

@@ -127,7 +127,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Raft/PreVote",
             "Raft/ReadExport",
             "Raft/RequestCopy",
-            "Raft/Snapshot",
             "Raft/StoredVote",
             "Raft/TransferLeader",
             "Raft/Vote",

@@ -22,8 +22,7 @@ use crate::{
     error::StorageError,
     instance::{BacklogFiles, FixedKey, Loader, NoKeys, Opener, opener::remove_tree},
     log::LogDirectory,
-    raft_types::FEATURE,
-    snapshot::DatabaseDigest,
+    snapshot::entries,
 };
 
 /// Copies all data of a member as prepared by `change`, switches to the copy and deletes the old data. Call it during a
@@ -188,31 +187,32 @@ fn copy(
     stopped: &AtomicBool,
 ) -> Result<(), CopyError> {
     let mut loader = Loader::create(opener, dir, keys)?;
-    let mut written = DatabaseDigest::new(0, FEATURE);
+    let mut written = crc32fast::Hasher::new();
     source.seek_to_first();
     while let Some((key, value)) = source.item() {
-        written.add(key, value);
+        entries::pack(key, value, |part| written.update(part));
         go_on(stopped)?;
         loader.put(key, value)?;
         source.next();
     }
     source.status()?;
     let target = loader.finish()?;
-    let same = written.finish() == digest(&target, stopped)?;
+    let same = written.finalize() == checksum(&target, stopped)?;
     target.cancel_all_background_work(true);
     go_on(stopped)?;
     if same { Ok(()) } else { Err(CopyError::Differs) }
 }
 
-fn digest(db: &DB, stopped: &AtomicBool) -> Result<coffer_proto::internal::v1::SnapshotDatabase, CopyError> {
-    let mut digest = DatabaseDigest::new(0, FEATURE);
+/// The CRC-32 of all keys and values of `db`, with their lengths.
+fn checksum(db: &DB, stopped: &AtomicBool) -> Result<u32, CopyError> {
+    let mut hasher = crc32fast::Hasher::new();
     let mut iterator = db.raw_iterator();
     iterator.seek_to_first();
     while let Some((key, value)) = iterator.item() {
         go_on(stopped)?;
-        digest.add(key, value);
+        entries::pack(key, value, |part| hasher.update(part));
         iterator.next();
     }
     iterator.status()?;
-    Ok(digest.finish())
+    Ok(hasher.finalize())
 }

@@ -7,8 +7,11 @@ use coffer_proto::internal::v1::{
 };
 use prost::bytes::Bytes;
 
-use crate::raft_types::wire;
-use crate::{Features, SystemKind, required_feature};
+use crate::raft_types::{Proposal, wire};
+use crate::{FEATURE, Features, SystemKind};
+
+/// The feature version of release 0.1.0, whose logs have commands instead of their effects.
+const FIRST_RELEASE_FEATURE: u32 = 5;
 
 pub fn bytes(document: &Document) -> Bytes {
     document.to_vec().unwrap_or_default().into()
@@ -62,15 +65,29 @@ pub fn delete(database_id: u64, collection: &str, filter: Document) -> DeleteDoc
 
 pub fn with_retry(action: Action, session: u8, sequence: u64, part: u32, time_ms: i64) -> Command {
     let retry = Some(RetryId { session_id: vec![session; 16].into(), sequence, part });
-    let feature = required_feature(&action);
-    Command { format: wire::FORMAT, feature, time_ms, retry, action: Some(action), ..Command::default() }
+    Command {
+        format: wire::FORMAT,
+        feature: FEATURE,
+        time_ms,
+        retry,
+        action: Some(action),
+        ..Command::default()
+    }
+}
+
+/// The proposal of a command as in a log of release 0.1.0: each member evaluates the command. A system record keeps its version.
+pub fn old_proposal(command: &Command) -> Proposal {
+    match command.action {
+        Some(Action::PutSystemRecord(_)) => Proposal::new(command),
+        _ => Proposal::new(&Command { feature: FIRST_RELEASE_FEATURE, ..command.clone() }),
+    }
 }
 
 /// Records that all members know the features of this program.
 pub fn record_own_features() -> Action {
     Action::PutSystemRecord(PutSystemRecord {
         kind: SystemKind::Parameter.number(),
-        id: Features::OWN.record_id().expect("this version has parameters"),
+        id: Features::OWN.record_id(),
         unconditional: true,
         ..PutSystemRecord::default()
     })

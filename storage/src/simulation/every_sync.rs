@@ -1,24 +1,23 @@
 //! Cuts power at every sync of a fixed run, before and after it takes effect.
 //!
 //! The run creates, writes and drops databases, rotates keys and rewrites everything, purges the logs, and sends a
-//! snapshot to a member that was away. It runs once to count the syncs, and then for each of them.
+//! copy to a member that was away. It runs once to count the syncs, and then for each of them.
 
 use bson::doc;
 use coffer_proto::internal::v1::{Command, command::Action};
 use coffer_testkit::simulation::{Failure, Stats};
 
 use super::{
-    commands::{create_database, drop_database, insert, update, with_retry},
+    commands::{create_database, drop_database, insert, old_proposal, update, with_retry},
     content::COLLECTION,
     replica_set::ReplicaSet,
     stop::Step,
     workload::plain,
 };
-use crate::raft_types::Proposal;
 
 /// Who leads in the run.
 const LEADER: u64 = 1;
-/// The member that is down for a while, and gets the snapshot.
+/// The member that is down for a while, and gets the copy.
 const LAGGING: u64 = 2;
 
 /// The members that lose power, in the order of the numbers for [`every_sync`].
@@ -129,7 +128,7 @@ fn write(set: &mut ReplicaSet, to: &[u64], commands: &[Command]) -> Step {
     // Each has its own append, and so its own sync.
     for command in commands {
         let Some(term) = set.leader.as_ref().map(|leader| leader.term) else { return Ok(()) };
-        set.propose(LEADER, term, vec![Proposal::new(command)])?;
+        set.propose(LEADER, term, vec![old_proposal(command)])?;
         for id in to {
             set.send_to(*id)?;
         }

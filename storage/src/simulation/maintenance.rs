@@ -5,7 +5,7 @@ use futures::executor::block_on;
 use openraft::storage::RaftLogStorage;
 
 use super::{member::Member, stop::Step};
-use crate::StorageError;
+use crate::{StorageError, snapshot::reseal_copy};
 
 /// Number of steps of a rewrite before the rest is left to a later one.
 const STEPS: usize = 3;
@@ -70,6 +70,7 @@ impl Member {
         else {
             return Ok(());
         };
+        self.allow("reseal an interrupted copy", reseal_copy(engine))?;
         for _ in 0..STEPS {
             if self.allow("rewrite the log", engine.keys().step_log_rewrite(&rewrite))? {
                 break;

@@ -1,4 +1,4 @@
-//! Deterministic simulations of a member's storage: the real log, engine, snapshots, keys and RocksDB, on in-memory
+//! Deterministic simulations of a member's storage: the real log, engine, copies, keys and RocksDB, on in-memory
 //! disks that lose power.
 //!
 //! ```text
@@ -13,6 +13,8 @@
 
 pub(crate) mod commands;
 mod content;
+mod copying;
+pub(crate) mod direct_link;
 mod every_sync;
 pub(crate) mod indexes;
 mod keystore;
@@ -49,7 +51,7 @@ pub const SIMULATIONS: &[Simulation] = &[
     },
     Simulation {
         name: "every-sync",
-        summary: "a fixed run with inserts, a drop, a rotation and a snapshot: the seed selects the sync at \
+        summary: "a fixed run with inserts, a drop, a rotation and a copy: the seed selects the sync at \
              which power fails",
         run: every_sync,
     },

@@ -14,6 +14,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{
+    commands::old_proposal,
     member::Member,
     replicate::Leader,
     stop::{Step, Stop},
@@ -64,8 +65,10 @@ pub(super) struct ReplicaSet {
     pub truth: Truth,
     pub stats: Stats,
     pub workload: Workload,
-    /// Whether leaders evaluate commands; else all members do, as in older versions.
-    has_effects: bool,
+    /// Whether leaders evaluate commands; else all members do, as in the logs of release 0.1.0.
+    pub has_effects: bool,
+    /// Whether faults and new writes have ended.
+    pub is_converging: bool,
     round: u64,
     pub trace: Trace,
 }
@@ -81,6 +84,7 @@ impl ReplicaSet {
             stats: Stats::default(),
             workload: Workload::default(),
             has_effects: false,
+            is_converging: false,
             round: 0,
             trace: Trace::default(),
         })
@@ -179,6 +183,19 @@ impl ReplicaSet {
         let Some((leader, term)) = self.leader.as_ref().map(|leader| (leader.id, leader.term)) else {
             return Ok(());
         };
+        self.propose_writes(leader, term)?;
+        for id in 1..=self.members.len() as u64 {
+            if id != leader && self.rng.random_bool(0.6) {
+                let sent = self.send_to(id);
+                self.ignore_power(sent)?;
+            }
+        }
+        self.commit()?;
+        if self.rng.random_bool(0.7) { self.apply(leader) } else { Ok(()) }
+    }
+
+    /// The leader appends a few of the clients' commands.
+    pub(super) fn propose_writes(&mut self, leader: u64, term: u64) -> Step {
         let mut commands = Vec::new();
         for _ in 0..self.rng.random_range(1..5) {
             commands.push(self.workload.next(&mut self.rng, self.truth.latest()));
@@ -191,17 +208,9 @@ impl ReplicaSet {
         }
         let proposals = match self.has_effects {
             true => self.sequence(leader, term, commands)?,
-            false => commands.iter().map(Proposal::new).collect(),
+            false => commands.iter().map(old_proposal).collect(),
         };
-        self.propose(leader, term, proposals)?;
-        for id in 1..=self.members.len() as u64 {
-            if id != leader && self.rng.random_bool(0.6) {
-                let sent = self.send_to(id);
-                self.ignore_power(sent)?;
-            }
-        }
-        self.commit()?;
-        if self.rng.random_bool(0.7) { self.apply(leader) } else { Ok(()) }
+        self.propose(leader, term, proposals)
     }
 
     /// The leader appends to its log.
@@ -233,6 +242,11 @@ impl ReplicaSet {
             return Ok(());
         }
         let remember = self.rng.random_bool(0.5);
+        self.apply_remembering(id, remember)
+    }
+
+    /// A member applies the committed entries. With `remember`, the member first saves the committed index.
+    pub(super) fn apply_remembering(&mut self, id: u64, remember: bool) -> Step {
         let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
         member.apply(&self.truth, remember)
     }
@@ -262,7 +276,7 @@ impl ReplicaSet {
         self.commit()
     }
 
-    /// Purges the log of a member, possibly so far on the leader that lagging members need a snapshot.
+    /// Purges the log of a member, possibly so far on the leader that lagging members need a copy.
     fn purge(&mut self, id: u64) -> Step {
         let leader = self.leader.as_ref().map(|leader| leader.id).filter(|_| self.rng.random_bool(0.5));
         if let Some(leader) = leader {
@@ -343,6 +357,7 @@ impl ReplicaSet {
     /// Faults end: all members converge.
     pub(super) fn converge(&mut self) -> Result<(), String> {
         self.note("faults end");
+        self.is_converging = true;
         for round in 0.. {
             if round == ROUNDS_TO_CONVERGE {
                 return Err("the members do not converge".to_owned());

@@ -1,22 +1,15 @@
 //! Elections, and replication from the leader to followers.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
-use coffer_proto::internal::v1::snapshot_message::Body;
-use futures::executor::block_on;
-use openraft::{
-    EntryPayload, RaftSnapshotBuilder,
-    entry::RaftEntry,
-    storage::{RaftLogStorage, RaftStateMachine},
-};
-use rand::RngExt;
+use openraft::{EntryPayload, entry::RaftEntry};
 
 use super::{
     replica_set::{ReplicaSet, entry},
     stop::{Step, Stop},
     truth::same,
 };
-use crate::{SnapshotReceiver, StorageError, engine::Engine, raft_types::Vote, snapshot::Snapshot};
+use crate::raft_types::Vote;
 
 /// Limit on the entries of one message.
 const MESSAGE: u64 = 12;
@@ -108,7 +101,7 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Sends missing entries to a follower, or a snapshot if the leader has purged them.
+    /// Sends missing entries to a follower, or a copy if the leader has purged them.
     pub(super) fn send_to(&mut self, follower: u64) -> Step {
         let Some(leader) = &self.leader else { return Ok(()) };
         let id = leader.id;
@@ -130,13 +123,13 @@ impl ReplicaSet {
         }
         match self.next_match(id, follower)? {
             Some(next) => self.send_entries(id, follower, next)?,
-            None => self.send_snapshot(id, follower)?,
+            None => self.send_copy(id, follower)?,
         }
         self.commit()
     }
 
     /// The first index to send to the follower, all earlier ones being equal; `None` if the leader has purged it.
-    fn next_match(&self, leader: u64, follower: u64) -> Step<Option<u64>> {
+    pub(super) fn next_match(&self, leader: u64, follower: u64) -> Step<Option<u64>> {
         let Some(known) = &self.leader else { return Ok(None) };
         let leader = &self.members[&leader];
         let to = &self.members[&follower];
@@ -192,106 +185,6 @@ impl ReplicaSet {
             leader.matched.insert(follower, end);
         }
         Ok(())
-    }
-
-    /// The leader continues after the view is pinned, which must not affect the snapshot.
-    fn send_snapshot(&mut self, id: u64, follower: u64) -> Step {
-        if self.members[&follower].held || self.members[&id].held {
-            return Ok(());
-        }
-        let Some(life) = self.member(id).life.as_mut() else { return Ok(()) };
-        let mut builder = block_on(life.machine.get_snapshot_builder());
-        self.apply(id)?;
-        let built = block_on(builder.build_snapshot());
-        let snapshot = self.members[&id].allow("build a snapshot", built)?;
-        let Some(last) = snapshot.meta.last_log_id else { return Ok(()) };
-        let to = self.members[&follower].life()?;
-        if to.applied_end() > last.index {
-            // It has applied more than the view contains: entries suffice, once the leader sends them.
-            return Ok(());
-        }
-        self.note(format!("{id} sends {follower} a snapshot through {last}"));
-        self.stats.count("snapshots sent");
-        let max_messages = self.rng.random_bool(0.15).then(|| self.rng.random_range(1..6));
-        let vote = Vote::new_committed(self.members[&id].term(), id);
-        let from = &self.members[&id];
-        let engine = self.members[&follower].life()?.engine.clone();
-        let received = match carry_over(&snapshot, &vote, &engine, max_messages) {
-            // Dropping a database during the transfer aborts it: a later view is complete.
-            Err(Broken::Sending(StorageError::DatabaseNotFound(_))) => return Ok(()),
-            Err(Broken::Sending(error)) => return from.allow("send a snapshot", Err(error)),
-            Err(Broken::Receiving(error)) => {
-                return self.members[&follower].allow("receive a snapshot", Err(error));
-            }
-            Ok(received) => received,
-        };
-        let Some(received) = received else {
-            self.note("  the sending is broken off");
-            return Ok(());
-        };
-        let found = self.members[&follower].id_at(last.index)?;
-        if found.is_some_and(|found| found != last) {
-            let committed = self.members[&follower].life()?.engine.databases().applied();
-            self.member(follower).truncate(committed)?;
-        }
-        let Some(life) = self.member(follower).life.as_mut() else { return Ok(()) };
-        let installed = block_on(life.machine.install_snapshot(&received.meta, received.snapshot));
-        let mut log = life.log.clone();
-        self.members[&follower].allow("install a snapshot", installed)?;
-        if log.purged() < Some(last) {
-            let purged = block_on(log.purge(last));
-            self.members[&follower].allow("purge what a snapshot holds", purged)?;
-        }
-        self.stats.count("snapshots installed");
-        let member = self.member(follower);
-        member.tail.jumped(last);
-        let end = last.index + 1;
-        if let Some(leader) = &mut self.leader {
-            leader.next.insert(follower, end);
-            leader.matched.insert(follower, end);
-        }
-        self.members[&follower].check(&self.truth)
-    }
-}
-
-/// Which end of a transfer failed.
-enum Broken {
-    Sending(StorageError),
-    Receiving(StorageError),
-}
-
-/// Sends and receives a view; `None` if it is interrupted after `max_messages` messages.
-fn carry_over(
-    view: &Snapshot,
-    vote: &Vote,
-    to: &Arc<Engine>,
-    max_messages: Option<usize>,
-) -> Result<Option<Snapshot>, Broken> {
-    let mut receiver = None;
-    let mut finished = None;
-    let mut failed = None;
-    let mut messages = 0;
-    let sent = view.snapshot.send_messages(vote, |message| {
-        messages += 1;
-        if max_messages.is_some_and(|max_messages| messages > max_messages) {
-            return false;
-        }
-        let taken = match (message.body, &mut receiver) {
-            (Some(Body::Header(header)), _) => {
-                SnapshotReceiver::begin(to, &header).map(|begun| receiver = Some(begun))
-            }
-            (Some(Body::Chunk(chunk)), Some(receiver)) => receiver.chunk(&chunk),
-            (Some(Body::Trailer(trailer)), receiver) => match receiver.take() {
-                Some(receiver) => receiver.finish(&trailer).map(|done| finished = Some(done.1)),
-                None => Ok(()),
-            },
-            _ => Ok(()),
-        };
-        taken.map_err(|error| failed = Some(error)).is_ok()
-    });
-    match failed {
-        Some(error) => Err(Broken::Receiving(error)),
-        None => sent.map(|()| finished).map_err(Broken::Sending),
     }
 }
 

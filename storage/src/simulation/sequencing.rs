@@ -8,7 +8,7 @@ use super::{
     stop::{Step, Stop},
 };
 use crate::{
-    raft_types::{FEATURE, Proposal},
+    raft_types::{Features, Proposal},
     sequencer::{self, Grouping, Request, Sequencer, database_of},
 };
 
@@ -55,9 +55,9 @@ impl ReplicaSet {
                 proposals.push(Proposal::new(&command));
                 continue;
             };
-            // As if a member had an older version for a moment.
-            if !self.rng.random_bool(0.05) {
-                command.feature = FEATURE;
+            // As if a member ran the previous release for a moment.
+            if self.rng.random_bool(0.05) {
+                command.feature = Features::PREVIOUS.version();
             }
             self.truth.note_evaluated(&mut command);
             let request = Request::new(term, vec![command], Grouping::Pipelined);

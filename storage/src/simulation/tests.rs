@@ -41,7 +41,8 @@ fn a_replica_set_keeps_its_promises() {
     if seeds.end - seeds.start == SEEDS {
         // A simulation that never reaches these proves nothing about them.
         for what in [
-            "snapshots installed",
+            "copies installed",
+            "copies beside writes",
             "logs cut off",
             "commands sequenced",
             "proposals refused",
@@ -79,7 +80,7 @@ fn power_is_lost_at_every_sync_of_a_run() {
     let stats = all(numbers, every_sync);
     // RocksDB's threads can cause one sync more or less at the end of the run.
     assert!(stats.get("powers lost at a sync") * 20 >= count * 19, "{count}: {stats:?}");
-    assert!(stats.get("snapshots installed") > 0);
+    assert!(stats.get("copies installed") > 0);
 }
 
 #[test]

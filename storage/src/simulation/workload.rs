@@ -14,8 +14,7 @@ use super::{
     content::COLLECTION,
     model::Model,
 };
-use crate::raft_types::wire;
-use crate::required_feature;
+use crate::raft_types::{FEATURE, wire};
 
 /// Few, so that they meet.
 const NAMES: usize = 3;
@@ -115,6 +114,5 @@ fn index_command(rng: &mut ChaCha8Rng, database_id: u64) -> Action {
 
 /// A command that is not retried.
 pub fn plain(action: Action) -> Command {
-    let feature = required_feature(&action);
-    Command { format: wire::FORMAT, feature, action: Some(action), ..Command::default() }
+    Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() }
 }

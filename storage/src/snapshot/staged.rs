@@ -10,13 +10,12 @@ use crate::{
     Features, Room,
     engine::{Engine, StagingGuard},
     error::StorageError,
-    instance::opener::remove_tree,
     raft_types::{SnapshotMeta, Vote, wire},
 };
 
 /// Durable databases in a separate directory, with their keys, which are not in the keystore yet.
 ///
-/// If it is dropped without being installed, its files are deleted, unless a copy can continue from them.
+/// The files of a generation that is dropped without being installed stay, so that the next copy can continue from them.
 pub struct StagedGeneration {
     pub(super) generation: Generation,
     pub(super) dir: PathBuf,
@@ -27,9 +26,7 @@ pub struct StagedGeneration {
     pub(super) damaged: Vec<(DatabaseId, StorageError)>,
     /// Taken when it is installed.
     pub(super) keys: parking_lot::Mutex<Option<Vec<StagedKey>>>,
-    /// Whether its directory has the record of a copy.
-    pub(super) is_resumable: bool,
-    /// Released after the files are installed or removed: fields are dropped after `drop` has run.
+    /// Keeps a second copy out of the directory.
     _place: StagingGuard,
 }
 
@@ -44,21 +41,7 @@ impl StagedGeneration {
             databases: Vec::new(),
             damaged: Vec::new(),
             keys: Some(Vec::new()).into(),
-            is_resumable: false,
             _place: place,
-        }
-    }
-}
-
-impl Drop for StagedGeneration {
-    fn drop(&mut self) {
-        let installed = self.keys.get_mut().is_none();
-        if !installed
-            && !self.is_resumable
-            && let Err(error) = remove_tree(&*self.disk, &self.dir)
-        {
-            // The next start removes it.
-            tracing::warn!(%error, "a snapshot that was not installed could not be deleted");
         }
     }
 }

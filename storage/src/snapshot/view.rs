@@ -1,4 +1,4 @@
-//! A view of all databases at one applied id.
+//! A view of all databases at one applied id, from which a backup is read.
 
 use std::sync::{
     Arc, Weak,
@@ -9,9 +9,8 @@ use coffer_keyring::DatabaseId;
 use parking_lot::Mutex;
 
 use super::images::Images;
-use crate::Features;
 use crate::{
-    engine::{ADMIN, DatabaseSlot, Engine, LatePin, Sending, SendingGuard, catalog_entry},
+    engine::{ADMIN, DatabaseSlot, Engine, LatePin, Sending, catalog_entry},
     error::StorageError,
     instance::{DatabaseInstance, Image, Key, Pinned},
     raft_types::SnapshotMeta,
@@ -105,8 +104,8 @@ impl PinnedDatabases {
         Ok(Arc::new(Self { images: Some(images), ..view }))
     }
 
-    /// Refuses images that may have later writes than their view, as after a crash. A member that receives them waits for
-    /// those entries, but a backup could never be restored to its own moment.
+    /// Refuses images that may have later writes than their view, as after a crash. A backup with such images could
+    /// never be restored to its own moment.
     ///
     /// # Errors
     /// `Busy`.
@@ -125,38 +124,6 @@ impl PinnedDatabases {
     /// The id and membership of the view.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.meta
-    }
-
-    /// The feature version that a receiver needs. Nothing is proposed that a member doesn't support, so during a
-    /// rolling upgrade the state is still that of the older version.
-    pub(super) fn feature(&self, leader: u64) -> u32 {
-        let membership = self.meta.last_membership.membership();
-        let shared =
-            self.engine.upgrade().map(|engine| engine.system().features_in_force(leader, membership));
-        shared.unwrap_or(Features::OWN).version()
-    }
-
-    /// The ids of its databases, in order.
-    pub(super) fn ids(&self) -> impl ExactSizeIterator<Item = DatabaseId> {
-        self.databases.iter().map(|(slot, _)| slot.id())
-    }
-
-    /// Passes each database that is no tenant's to `look` in the order of their ids, until it returns false. Blocks.
-    ///
-    /// # Errors
-    /// `DatabaseNotFound` if one was dropped in the meantime; the disk fails; errors of `look`.
-    pub fn look_at_each(
-        &self,
-        mut look: impl FnMut(DatabaseId, &DatabaseInstance, &Pinned) -> Result<bool, StorageError>,
-    ) -> Result<bool, StorageError> {
-        for (slot, _) in self.databases.iter().filter(|(slot, _)| slot.lock().is_none()) {
-            let pin = self.open(slot.id())?;
-            let (instance, pinned) = opened(&pin);
-            if !look(slot.id(), instance, pinned)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     /// Its databases in the order of their ids. Blocks.
@@ -183,7 +150,7 @@ impl PinnedDatabases {
     /// One more than the index of the last entry that wrote to a database. A closed one stays closed. Blocks.
     ///
     /// # Errors
-    /// As [`PinnedDatabases::look_at_each`].
+    /// `DatabaseNotFound` if the database was dropped in the meantime; the disk fails.
     pub fn writes_end(&self, id: DatabaseId) -> Result<u64, StorageError> {
         let (slot, hold) = self.find(id)?;
         if let Some(Image { note, .. }) = self.image(slot)? {
@@ -202,7 +169,7 @@ impl PinnedDatabases {
     /// Passes the keys and values of a database to `take`, in order. Blocks.
     ///
     /// # Errors
-    /// Those of `take`, and as [`PinnedDatabases::look_at_each`].
+    /// Those of `take`, and as [`PinnedDatabases::writes_end`].
     pub fn scan<E: From<StorageError>>(
         &self,
         id: DatabaseId,
@@ -286,11 +253,6 @@ impl PinnedDatabases {
             hold.has_opened.store(true, Ordering::Relaxed);
         }
         if pin.get().is_some() { Ok(pin) } else { Err(StorageError::DatabaseNotFound(id)) }
-    }
-
-    /// Keeps the log from this view on while it is being sent.
-    pub(super) fn sending(&self) -> SendingGuard {
-        self.sending.begin(self.meta.last_log_id.map_or(0, |id| id.index))
     }
 }
 

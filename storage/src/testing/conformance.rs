@@ -1,12 +1,15 @@
 //! openraft's test suite for stores.
 //!
 //! The suite applies entries that it never appended, for which our state machine would wait, and installs one store's
-//! snapshot in another without a network. The wrapper applies immediately, and transfers views as the network does. The
+//! snapshot in another without a network. The wrapper applies immediately, and sends a copy in place of a view. The
 //! suite also purges without a checkpoint, so the log is told that everything is in files.
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{Arc, Weak},
+};
 
-use coffer_proto::internal::v1::{CheckpointRecord, RecordLogId, snapshot_message::Body};
+use coffer_proto::internal::v1::{CheckpointRecord, RecordLogId};
 use futures::{Stream, StreamExt};
 use openraft::{
     OptionalSend, StorageError as RaftStorageError,
@@ -15,11 +18,11 @@ use openraft::{
 };
 use parking_lot::Mutex;
 
-use super::TestNode;
+use super::{TestNode, copies::stage_copy};
 use crate::{
-    LogStore, SnapshotReceiver, SnapshotSource, StateMachine,
+    LogStore, SnapshotSource, StateMachine,
     engine::Engine,
-    raft_types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote},
+    raft_types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
     snapshot::Snapshot,
     state_machine::SnapshotBuilder,
 };
@@ -27,6 +30,8 @@ use crate::{
 struct Bridged {
     engine: Arc<Engine>,
     inner: StateMachine,
+    /// The engine of the store that has last returned a snapshot. All stores share this field.
+    sender: Arc<Mutex<Weak<Engine>>>,
 }
 
 impl RaftStateMachine<TypeConfig> for Bridged {
@@ -62,53 +67,46 @@ impl RaftStateMachine<TypeConfig> for Bridged {
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: SnapshotSource,
+        _view: SnapshotSource,
     ) -> Result<(), io::Error> {
-        let received = carry_over(&snapshot, &self.engine);
+        let sender = self.sender.lock().upgrade().unwrap();
+        let received = stage_copy(&sender, &self.engine)?;
         assert_eq!(&received.meta, meta);
         self.inner.install_snapshot(meta, received.snapshot).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
+        *self.sender.lock() = Arc::downgrade(&self.engine);
         self.inner.get_current_snapshot().await
     }
 }
 
-/// Sends and receives a view, as between two members.
-pub fn carry_over(view: &SnapshotSource, to: &Arc<Engine>) -> Snapshot {
-    let vote = Vote::new_committed(u64::MAX, 1);
-    let mut receiver = None;
-    let mut finished = None;
-    view.send_messages(&vote, |message| {
-        match message.body.unwrap() {
-            Body::Header(header) => receiver = Some(SnapshotReceiver::begin(to, &header).unwrap()),
-            Body::Chunk(chunk) => receiver.as_mut().unwrap().chunk(&chunk).unwrap(),
-            Body::Trailer(trailer) => finished = Some(receiver.take().unwrap().finish(&trailer).unwrap()),
-        }
-        true
-    })
-    .unwrap();
-    finished.unwrap().1
+#[derive(Default)]
+struct Builder {
+    last_id: Mutex<u64>,
+    sender: Arc<Mutex<Weak<Engine>>>,
 }
-
-struct Builder(Mutex<u64>);
 
 impl StoreBuilder<TypeConfig, LogStore, Bridged, tempfile::TempDir> for Builder {
     async fn build(&self) -> Result<(tempfile::TempDir, LogStore, Bridged), RaftStorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
-        let mut id = self.0.lock();
+        let mut id = self.last_id.lock();
         *id += 1;
         let node = TestNode::open(dir.path(), *id);
         node.log.use_checkpoint(&CheckpointRecord {
             through: Some(RecordLogId { term: 1, index: u64::MAX - 1 }),
             ..CheckpointRecord::default()
         });
-        let bridged = Bridged { engine: node.engine.clone(), inner: StateMachine::new(node.engine.clone()) };
+        let bridged = Bridged {
+            engine: node.engine.clone(),
+            inner: StateMachine::new(node.engine.clone()),
+            sender: self.sender.clone(),
+        };
         Ok((dir, node.log.clone(), bridged))
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openrafts_suite_passes() {
-    Suite::test_all(Builder(Mutex::new(0))).await.unwrap();
+    Suite::test_all(Builder::default()).await.unwrap();
 }

@@ -7,7 +7,7 @@ use std::{io::ErrorKind, path::Path, sync::Arc};
 
 use bson::doc;
 use coffer_disk::Disk;
-use coffer_proto::internal::v1::{Command, command::Action, snapshot_message::Body};
+use coffer_proto::internal::v1::{Command, command::Action, copy_step::Step};
 use coffer_testkit::SimDisk;
 use futures::executor::block_on;
 use openraft::{
@@ -19,14 +19,13 @@ use parking_lot::Mutex;
 use super::{
     TestNode,
     commands::{create_database, find, insert},
+    copies::{install, receive_steps, steps_of_copy},
 };
-use crate::required_feature;
 use crate::{
-    LogStore, SnapshotReceiver, SnapshotSource, StorageOptions,
+    FEATURE, LogStore, StorageOptions,
     engine::Engine,
-    raft_types::{Entry, Proposal, Vote, wire},
+    raft_types::{Entry, Proposal, wire},
     simulation::member_keys::{DATA_DIR, open_keyring},
-    snapshot::PinnedDatabases,
 };
 
 const DISK_BYTES: u64 = 64 << 20;
@@ -56,7 +55,7 @@ fn start(disk: &SimDisk) -> Result<TestNode, String> {
     keyring.next_incarnation().map_err(|error| text(&error))?;
     let engine =
         Engine::recover(&options, &keyring, &log).map_err(|error| format!("the databases: {error}"))?;
-    Ok(TestNode { keyring, log, engine, term: 1, feature: crate::FEATURE })
+    Ok(TestNode { keyring, log, engine, term: 1, feature: FEATURE })
 }
 
 /// Creates a database and writes to it; returns the number of entries acknowledged before the disk failed.
@@ -75,8 +74,8 @@ fn write(node: &mut TestNode) -> u64 {
 /// acknowledgement.
 fn run(node: &mut TestNode, action: Option<Action>) -> Option<()> {
     let payload = action.map_or(EntryPayload::Blank, |action| {
-        let feature = required_feature(&action);
-        let command = Command { format: wire::FORMAT, feature, action: Some(action), ..Command::default() };
+        let command =
+            Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() };
         EntryPayload::Normal(Proposal::new(&command))
     });
     let entry = Entry { log_id: node.next_id(), payload };
@@ -168,32 +167,10 @@ fn a_later_start_may_end_at_any_operation() {
     at_every_operation(&disk, start_again, check);
 }
 
-/// The first snapshot of a joining member.
-fn join(disk: &SimDisk, view: &SnapshotSource) {
+/// A joining member receives and installs the `steps` of its first copy.
+fn join(disk: &SimDisk, steps: &[Step]) {
     let Ok(node) = start(disk) else { return };
-    let mut receiver = None;
-    let mut received = None;
-    let sent = view.send_messages(&Vote::new_committed(9, 2), |message| {
-        let taken = match message.body {
-            Some(Body::Header(header)) => {
-                SnapshotReceiver::begin(&node.engine, &header).map(|begun| receiver = Some(begun))
-            }
-            Some(Body::Chunk(chunk)) => receiver.as_mut().map_or(Ok(()), |receiver| receiver.chunk(&chunk)),
-            Some(Body::Trailer(trailer)) => match receiver.take() {
-                Some(receiver) => receiver.finish(&trailer).map(|done| received = Some(done.1)),
-                None => Ok(()),
-            },
-            None => Ok(()),
-        };
-        taken.is_ok()
-    });
-    drop(sent);
-    if let Some(snapshot) = received
-        && let SnapshotSource::Staged(staged) = &snapshot.snapshot
-    {
-        drop(crate::snapshot::install(&node.engine, &snapshot.meta, staged));
-    }
-    drop(receiver);
+    drop(receive_steps(&node.engine, steps).and_then(|copy| install(&node.engine, &copy)));
     node.crash();
 }
 
@@ -202,11 +179,11 @@ fn a_member_that_joins_may_end_at_any_operation() {
     let leaders = SimDisk::new(DISK_BYTES);
     let mut leader = start(&leaders).unwrap();
     assert_eq!(write(&mut leader), 4);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
+    let steps = steps_of_copy(&leader);
     let check = |disk: &SimDisk, ()| {
         let node = start(disk)?;
         let applied = node.engine.databases().applied();
-        // The complete snapshot or nothing.
+        // The complete copy or nothing.
         let found = match applied {
             None => 2,
             Some(_) => find(&node, DATABASE, "c", doc! {}, |_| ()).map_err(|error| error.to_string())?.len(),
@@ -214,8 +191,7 @@ fn a_member_that_joins_may_end_at_any_operation() {
         node.crash();
         if found == 2 { Ok(()) } else { Err(format!("{found} documents at {applied:?}")) }
     };
-    at_every_operation(&SimDisk::new(DISK_BYTES), |disk| join(disk, &view), check);
-    drop(view);
+    at_every_operation(&SimDisk::new(DISK_BYTES), |disk| join(disk, &steps), check);
     leader.crash();
 }
 

@@ -12,13 +12,9 @@ use openraft::EntryPayload;
 use super::{
     TestNode,
     commands::{build_all, count, create_database, create_indexes, find, insert, with_retry},
-    conformance::carry_over,
+    copies::send_copy,
 };
-use crate::{
-    ADMIN, Cancel, CollectionHash,
-    engine::Work,
-    snapshot::{PinnedDatabases, SnapshotSource},
-};
+use crate::{ADMIN, Cancel, CollectionHash, StorageError, engine::Work, snapshot::PinnedDatabases};
 
 /// A node with the databases `a` and `b`, each of which has a document.
 fn node(dir: &Path) -> (TestNode, u64, u64) {
@@ -44,6 +40,17 @@ fn open(node: &TestNode) -> Vec<u64> {
 
 fn hashes(node: &TestNode, db: u64) -> Vec<CollectionHash> {
     node.engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
+}
+
+/// The keys and values of a database in a view.
+fn records(view: &PinnedDatabases, db: u64) -> Vec<[Vec<u8>; 2]> {
+    let mut records = Vec::new();
+    let take = |key: &[u8], value: &[u8]| {
+        records.push([key.to_vec(), value.to_vec()]);
+        Ok::<_, StorageError>(())
+    };
+    view.scan(DatabaseId(db), take).unwrap();
+    records
 }
 
 #[test]
@@ -172,16 +179,25 @@ fn a_view_shows_it_as_it_was_whatever_is_written_later() {
     let dir = tempfile::tempdir().unwrap();
     let (mut leader, a, b) = node(dir.path());
     assert!(close_idle(&leader, a) && close_idle(&leader, b));
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
+    let view = PinnedDatabases::new(&leader.engine).unwrap();
     assert_eq!(open(&leader), [0; 0], "a view opens nothing");
-    let before = (hashes(&leader, a), hashes(&leader, b));
+    let before = records(&view, a);
     assert!(!close_idle(&leader, a), "the view needs it now");
     write(&mut leader, a, 2);
+    assert_eq!(records(&view, a), before);
+    assert_ne!(records(&PinnedDatabases::new(&leader.engine).unwrap(), a), before);
+    view.release(DatabaseId(a)).unwrap();
+    assert_eq!(open(&leader), [0; 0], "the view has closed what it had opened");
+}
+
+#[test]
+fn a_copy_leaves_its_databases_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (leader, a, b) = node(dir.path());
+    let before = (hashes(&leader, a), hashes(&leader, b));
+    assert!(close_idle(&leader, a) && close_idle(&leader, b));
     let follower = TestNode::open(dir.path(), 2);
-    let snapshot = carry_over(&view, &follower.engine);
-    assert!(close_idle(&leader, a), "the view has let go of what it has sent");
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&leader, &follower);
     assert_eq!(open(&follower), [0; 0], "what was received is opened when it is asked for");
     assert_eq!((hashes(&follower, a), hashes(&follower, b)), before);
     assert_eq!(find(&follower, a, "c", doc! {}, |_| ()).unwrap(), [doc! { "_id": 1 }]);

@@ -4,20 +4,15 @@ use std::assert_matches;
 
 use bson::doc;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{
-    CollectionOptions, CreateCollection, InsertDocuments, command::Action, snapshot_message::Body,
-};
+use coffer_proto::internal::v1::{CollectionOptions, CreateCollection, InsertDocuments, command::Action};
 use openraft::{EntryPayload, storage::RaftLogStorage};
 
 use super::{
     TestNode,
     commands::{bytes, code, create_database, create_indexes, delete, insert, window},
+    copies::send_copy,
 };
-use crate::{
-    Cancel, FEATURE, FindQuery, SnapshotReceiver, StorageError,
-    raft_types::Vote,
-    snapshot::{PinnedDatabases, SnapshotSource},
-};
+use crate::{Cancel, CopyReceiver, FEATURE, FindQuery, StorageError};
 
 fn node() -> (tempfile::TempDir, TestNode, u64) {
     let dir = tempfile::tempdir().unwrap();
@@ -165,22 +160,12 @@ fn a_read_ends_when_its_caller_has_gone() {
 
 #[test]
 fn one_snapshot_is_received_at_a_time_and_its_place_is_given_back() {
-    let (dir, node, _) = node();
-    let follower = TestNode::open(dir.path(), 2);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
-    let mut headers = Vec::new();
-    view.send_messages(&Vote::new_committed(9, 1), |message| {
-        if let Some(Body::Header(header)) = message.body {
-            headers.push(header);
-        }
-        true
-    })
-    .unwrap();
-    let first = SnapshotReceiver::begin(&follower.engine, &headers[0]).unwrap();
-    assert!(matches!(SnapshotReceiver::begin(&follower.engine, &headers[0]),
-        Err(StorageError::Snapshot(why)) if why.contains("retry later")));
+    let (_dir, node, _) = node();
+    let first = CopyReceiver::open(&node.engine).unwrap();
+    let second = CopyReceiver::open(&node.engine).map(drop);
+    assert_matches!(second, Err(StorageError::Snapshot(why)) if why.contains("retry later"));
     drop(first);
-    assert!(SnapshotReceiver::begin(&follower.engine, &headers[0]).is_ok());
+    CopyReceiver::open(&node.engine).unwrap();
 }
 
 #[test]
@@ -188,18 +173,15 @@ fn a_log_behind_an_installed_snapshot_is_mended_before_anybody_asks() {
     let (dir, mut node, db) = node();
     node.run(insert(db, "c", &[doc! {"_id": 1}]));
     let follower = TestNode::open(dir.path(), 2);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
-    let snapshot = super::conformance::carry_over(&view, &follower.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&node, &follower);
     assert_eq!(follower.log.last_log_id(), None, "openraft has not purged the log yet");
     let options = follower.engine.databases().options().clone();
     let keyring = follower.keyring.clone();
     follower.crash();
     // Peers are queried when only the log is open: it must report everything that was acknowledged.
     let log = crate::LogStore::open(&options, &keyring).unwrap();
-    assert_eq!(log.last_log_id(), snapshot.meta.last_log_id);
-    assert_eq!(log.flushed(), snapshot.meta.last_log_id);
+    assert_eq!(log.last_log_id(), node.log.last_log_id());
+    assert_eq!(log.flushed(), node.log.last_log_id());
 }
 
 #[tokio::test]

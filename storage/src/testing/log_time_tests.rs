@@ -8,12 +8,9 @@ use openraft::EntryPayload;
 use super::{
     TestNode,
     commands::{create_database, drop_database, insert, with_retry},
-    conformance::carry_over,
+    copies::send_copy,
 };
-use crate::{
-    StorageError,
-    snapshot::{PinnedDatabases, SnapshotSource},
-};
+use crate::StorageError;
 
 const MINUTE: i64 = 60_000;
 
@@ -64,18 +61,14 @@ fn it_is_read_back_after_a_crash_and_from_a_snapshot() {
     write(&mut node, b, 2, 1, 8 * MINUTE + 456);
     node.commit();
     node.crash();
-    let mut node = TestNode::open(dir.path(), 1);
+    let node = TestNode::open(dir.path(), 1);
     assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(8 * MINUTE + 456));
 
     let mut follower = TestNode::open(dir.path(), 2);
     follower.append(EntryPayload::Blank);
     let own = follower.run(create_database("own")).database_id;
     write(&mut follower, own, 9, 1, 70 * MINUTE);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
-    write(&mut node, a, 1, 2, 9 * MINUTE);
-    let snapshot = carry_over(&view, &follower.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&node, &follower);
     assert_eq!(follower.engine.sessions().newest_log_time().unwrap(), Some(8 * MINUTE + 456));
 }
 

@@ -6,6 +6,8 @@ mod chaos_tests;
 mod collation_tests;
 pub mod commands;
 mod conformance;
+mod copies;
+mod copy_tests;
 mod disk_space_tests;
 mod first_start_tests;
 mod golden_tests;

@@ -11,9 +11,9 @@ use openraft::{EntryPayload, storage::RaftLogStorage};
 use super::{
     TestNode,
     commands::{create_database, delete, drop_database, find, insert, update},
-    conformance::carry_over,
+    copies::{install, stage_copy},
 };
-use crate::{Cancel, StorageError, snapshot::PinnedDatabases, snapshot::SnapshotSource};
+use crate::{Cancel, StorageError};
 
 fn hashes(node: &TestNode, db: u64) -> Vec<crate::CollectionHash> {
     node.engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
@@ -215,14 +215,10 @@ fn a_snapshot_is_the_same_state_under_other_keys_and_survives_a_restart() {
     assert_eq!(gone, a, "the same index: the same id, another key");
     fill(&mut follower, gone, 500, 5);
 
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
-    // Later writes are not part of the pinned view.
     let before = (hashes(&leader, a), hashes(&leader, b));
-    fill(&mut leader, a, 50, 10);
-    let snapshot = carry_over(&view, &follower.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
+    let snapshot = stage_copy(&leader.engine, &follower.engine).unwrap();
     let cursor = follower.engine.queries().find(crate::FindQuery::new(DatabaseId(gone), "c")).unwrap();
-    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
+    install(&follower.engine, &snapshot).unwrap();
     assert!(cursor.is_gone());
     let capture = LogCapture::new("rocksdb");
     tracing::subscriber::with_default(capture.clone(), || drop(cursor));
@@ -241,63 +237,6 @@ fn a_snapshot_is_the_same_state_under_other_keys_and_survives_a_restart() {
     let owner = coffer_keyring::KeyOwner::Database(DatabaseId(a));
     let keys = [&leader.keyring, &follower.keyring].map(|ring| *ring.current(owner).unwrap().bytes());
     assert_ne!(keys[0], keys[1]);
-}
-
-#[test]
-fn a_snapshot_that_is_not_finished_or_not_whole_leaves_nothing() {
-    use coffer_proto::internal::v1::snapshot_message::Body;
-    let dir = tempfile::tempdir().unwrap();
-    let mut leader = TestNode::open(dir.path(), 1);
-    leader.append(EntryPayload::Blank);
-    let a = leader.run(create_database("a")).database_id;
-    fill(&mut leader, a, 0, 50);
-    let follower = TestNode::open(dir.path(), 2);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
-    let vote = crate::raft_types::Vote::new_committed(9, 1);
-    let mut messages = Vec::new();
-    view.send_messages(&vote, |message| {
-        messages.push(message.body.unwrap());
-        true
-    })
-    .unwrap();
-    let staging = dir.path().join("member-2/data/2");
-    // Each with another error: a missing end, a different value, a missing database.
-    for damage in 0..3 {
-        let mut receiver = None;
-        let mut outcome = None;
-        for (position, body) in messages.iter().enumerate() {
-            match body {
-                Body::Header(header) => {
-                    receiver = Some(crate::SnapshotReceiver::begin(&follower.engine, header).unwrap());
-                }
-                Body::Chunk(chunk) => {
-                    let mut chunk = chunk.clone();
-                    if damage == 1 && position == 2 {
-                        let last = chunk.values.last_mut().unwrap_or(&mut chunk.packed);
-                        let mut damaged = last.to_vec();
-                        *damaged.last_mut().unwrap() ^= 1;
-                        *last = damaged.into();
-                    }
-                    if damage == 2 && position == 2 {
-                        continue;
-                    }
-                    receiver.as_mut().unwrap().chunk(&chunk).unwrap();
-                }
-                Body::Trailer(trailer) if damage > 0 => {
-                    outcome = Some(
-                        receiver.take().unwrap().finish(trailer).map(drop).expect_err("it is not whole"),
-                    );
-                }
-                Body::Trailer(_) => {}
-            }
-        }
-        assert_eq!(outcome.is_some(), damage > 0);
-        let capture = LogCapture::new("rocksdb");
-        tracing::subscriber::with_default(capture.clone(), || drop(receiver));
-        assert_eq!(capture.heard(), [], "a database was closed after its directory had been removed");
-        assert!(!staging.exists(), "damage {damage}");
-    }
-    assert_eq!(follower.engine.databases().id("a"), None);
 }
 
 #[test]

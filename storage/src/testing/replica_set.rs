@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use tokio::{sync::watch, task::JoinHandle};
 
-use super::{SeenMetrics, TestNode, conformance::carry_over, node::keyring};
+use super::{SeenMetrics, TestNode, copies::stage_copy, node::keyring};
 use crate::{
     SnapshotSource, StateMachine, StorageOptions,
     engine::Engine,
@@ -307,12 +307,14 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot,
+        _view: Snapshot,
         _cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let (raft, engine) = self.peer()?;
-        let received = tokio::task::block_in_place(|| carry_over(&snapshot.snapshot, &engine));
+        let sender = self.peers.lock().get(&self.from).map(|(_, engine)| engine.clone());
+        let sender = sender.ok_or_else(|| ended("no power"))?;
+        let received = tokio::task::block_in_place(|| stage_copy(&sender, &engine)).map_err(ended)?;
         Ok(raft.install_full_snapshot(vote, received).await.map_err(ended)?)
     }
 

@@ -128,7 +128,7 @@ pub const INTERNAL: &[fn(&[u8])] = &[
     membership,
     decoded::<internal_v1::Command>,
     decoded::<internal_v1::CommandResult>,
-    decoded::<internal_v1::SnapshotMessage>,
+    decoded::<internal_v1::CopyStep>,
     decoded::<internal_v1::CheckpointRecord>,
     decoded::<internal_v1::PeerRecord>,
     decoded::<internal_v1::RetryRecord>,

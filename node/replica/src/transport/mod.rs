@@ -11,8 +11,8 @@
 //! - A transport error always reaches openraft as an error, never as a vote or an acknowledgement.
 //! - Answers arrive in the order of their requests, and an unexpected message ends its stream. So an answer is never
 //!   attributed to the wrong request.
-//! - Every wait for a peer has a timeout: the opening of a stream, each answer, each part of a snapshot, and the
-//!   installation of a snapshot. For `stored_votes`, the caller sets the timeout.
+//! - Every wait for a peer has a timeout: the opening of a stream, each answer, each step of a copy, and the
+//!   installation of a copy. For `stored_votes`, the caller sets the timeout.
 //! - Requests are validated before openraft gets them, because openraft panics on some input that no correct member
 //!   would send.
 
@@ -21,17 +21,16 @@ mod append_exchange;
 mod convert;
 mod copy_exchange;
 mod heartbeats;
+mod install_copy;
 mod network;
 mod peer;
 mod peer_error;
 mod peer_record;
 mod receive_append;
 mod receive_copy;
-mod receive_snapshot;
 mod requested_copy;
 mod route;
 mod send_copy;
-mod send_snapshot;
 mod service;
 mod snapshots;
 mod stored_votes;
@@ -41,7 +40,7 @@ mod tests;
 pub use network::Network;
 pub use peer::Peer;
 pub use peer_record::{PeerAnswer, PeerRecordError, ask_peer_record};
-pub use receive_snapshot::SNAPSHOTS_RECEIVED;
+pub use receive_copy::SNAPSHOTS_RECEIVED;
 pub use requested_copy::request_copy;
 pub use route::{Route, RouteError};
 pub use service::RaftService;

@@ -16,8 +16,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use super::receive_snapshot::{SNAPSHOTS_RECEIVED, check_header, install};
+use super::install_copy::{check_header, install};
 use crate::serving::Serving;
+
+/// The name of the metric that counts incoming copies. Its label `outcome` is `staged` or `refused`.
+pub const SNAPSHOTS_RECEIVED: &str = "coffer_snapshots_received_total";
 
 /// The timeout for the leader's next step. A working leader sends a `Save` step at least every five minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
@@ -92,7 +95,7 @@ impl IncomingCopy {
     }
 
     /// Spawns the task that receives the copy, and returns the stream of answers for the leader. The task first waits
-    /// for `slot`, the lock that allows only one incoming snapshot or copy at a time. `cancel` ends the task between
+    /// for `slot`, the lock that allows only one incoming copy at a time. `cancel` ends the task between
     /// two steps.
     pub fn spawn(
         mut self,

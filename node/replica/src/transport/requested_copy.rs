@@ -35,7 +35,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_mins(1);
 /// where it was saved.
 ///
 /// # Errors
-/// `Silent` if another attempt may succeed. `Refused` if the peer's release lacks the call.
+/// `Silent` if another attempt may succeed. `Refused` if the peer rejects the call.
 pub async fn request_copy(
     member: &Member,
     peer: u64,

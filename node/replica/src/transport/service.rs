@@ -7,8 +7,8 @@
 //!   acknowledged. Peers record the highest stamp. In the *rollback check*, a starting member asks for these records,
 //!   and exits if one is newer than its own state, because its data directory was then replaced by an older one.
 //! - A member that needs entries which the leader has purged gets all databases instead. A *copy* sends them one by
-//!   one, each as it is when its turn comes, followed by its later writes. A *snapshot*, the older form, has all
-//!   databases as of one log entry.
+//!   one, each as it is when its turn comes, followed by its later writes. Raft treats a copy as a *snapshot* at the
+//!   entry where the copy ends.
 //! - A shutdown first marks the member as *stopping*: it still serves, but refuses to become the leader. Later the
 //!   member *drains*, which ends the long-lived streams.
 
@@ -29,8 +29,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::receive_copy::{Destination, IncomingCopy};
 use super::route::{Route, RouteError};
-use super::{convert, receive_append, receive_snapshot, requested_copy, stored_votes};
+use super::{convert, receive_append, requested_copy, stored_votes};
 use crate::condition::NotServing;
+use crate::feature::too_old;
 use crate::founding::Expulsion;
 use crate::leadership::read_raft_state;
 use crate::member::Member;
@@ -42,7 +43,7 @@ pub struct RaftService {
     snapshots: SnapshotSlot,
 }
 
-/// Ensures that only one snapshot or copy is received at a time.
+/// Ensures that only one copy is received at a time.
 #[derive(Default)]
 struct SnapshotSlot {
     /// Cancels the most recent transfer.
@@ -74,8 +75,9 @@ impl RaftService {
     /// Does the work of [`Self::admit`]. Unless it `may_join`, a member that belongs to no replica set refuses the call.
     fn admit_joining<T>(&self, request: &Request<T>, may_join: bool) -> Result<u64, Status> {
         let from = admit(&self.member, request)?;
-        // Only a member that belongs to a replica set makes Raft's calls, so a caller without a founding runs release 0.3.0 or earlier.
-        let theirs = Founding::from_metadata(request.metadata()).unwrap_or_default();
+        // Only a member that belongs to a replica set makes Raft's calls, and every supported release names its founding.
+        let theirs = Founding::from_metadata(request.metadata())
+            .ok_or_else(|| Status::failed_precondition(too_old(from)))?;
         let own = match self.member.founding() {
             Some(own) => own,
             None => {
@@ -101,7 +103,7 @@ impl RaftService {
         })
     }
 
-    /// Cancels the snapshot or copy that is being received, if any, and returns the cancellation token for the new
+    /// Cancels the copy that is being received, if any, and returns the cancellation token for the new
     /// transfer. The token is also cancelled when this member drains.
     ///
     /// The earlier transfer is obsolete: a leader that sends again has abandoned its last attempt, and a new leader has
@@ -293,32 +295,6 @@ impl RaftRpc for RaftService {
             Ok(Ok(chunks)) => Ok(Response::new(pb::ReadExportResponse { chunks })),
             Ok(Err(_)) | Err(_) => Err(Status::unavailable("this member is stopping")),
         }
-    }
-
-    /// Receives a snapshot of all databases, and waits until Raft has handled it. A leader sends this instead of a copy
-    /// if it runs release 0.2.0 or earlier, or while `Feature::Effects` is not in force. Returns this member's vote.
-    /// Raft ignores an outdated snapshot, so `Ok` doesn't prove an installation.
-    ///
-    /// Unlike `copy`, this cancels a running transfer before it has seen the sender's vote, so a deposed leader can
-    /// interrupt that transfer.
-    async fn snapshot(
-        &self,
-        request: Request<Streaming<pb::SnapshotMessage>>,
-    ) -> Result<Response<pb::SnapshotResponse>, Status> {
-        let from = self.admit(&request)?;
-        let serving = self.serving()?;
-        let cancel = self.replace_snapshot();
-        let slot = Arc::new(self.snapshots.busy.clone().lock_owned().await);
-        let response = receive_snapshot::receive(
-            serving.engine.clone(),
-            &serving.raft,
-            from,
-            request.into_inner(),
-            &cancel,
-            slot,
-        )
-        .await?;
-        Ok(Response::new(response))
     }
 
     /// Handles the leader's announcement that it hands its leadership to a successor, which may be this member or

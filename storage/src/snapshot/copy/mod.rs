@@ -10,6 +10,7 @@
 //! Invariants:
 //! - The files and the backlog of each copied database have all its writes up to one log index, which is the same for all.
 //! - Only applied entries are sent, so a change of leader takes nothing back.
+//! - A copy waits for no entry to commit, because the leader's majority may depend on the receiver.
 //! - The receiver's record lists only what is durable. A database leaves the record before its files are deleted.
 //! - RocksDB never changes a database in the record without its own syncs, which keep the files consistent at a crash.
 

@@ -142,7 +142,6 @@ impl CopyReceiver {
         self.save(CopySave { through, spent_ms: 0 })?;
 
         let mut staged = StagedGeneration::new(&self.engine, self.place);
-        staged.is_resumable = true;
         for database in self.databases.into_values() {
             staged.databases.push(database.final_note());
             if !database.state.damage.is_empty() {

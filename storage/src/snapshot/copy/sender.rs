@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use coffer_keyring::{DatabaseId, KeyOwner};
+use coffer_keyring::{DatabaseId, KeyOwner, planted};
 use coffer_proto::internal::v1::{
     CopyAnswer, CopyApply, CopyChunk, CopyDiscard, CopySave, CopySections, CopyState, PartialCopy,
     ReadExportRequest, SnapshotHeader, copy_step::Step,
@@ -274,6 +274,11 @@ impl CopySender {
             (databases.applied_state(), Position::of_all(databases), SourceSnapshot::of_admin(databases)?)
         };
         let last = applied.log_id.ok_or(StorageError::Closed)?;
+        // Planted: the copy is labelled with the last applied entry, but lacks the writes since its last sections.
+        if planted!(SnapshotLabelNewer) {
+            self.through = last.index;
+            self.copied.iter_mut().for_each(|(id, copy)| *copy = live.get(id).copied().unwrap_or(*copy));
+        }
         while self.through < last.index
             && self.send_entries(link, last.index, &|id| live.get(&id).copied())?
         {}

@@ -12,11 +12,10 @@ use super::Reads;
 use crate::Feature;
 use crate::{
     FindQuery,
-    snapshot::{PinnedDatabases, SnapshotSource},
     testing::{
         TestNode,
         commands::{build_all, create_indexes, delete, insert, update},
-        conformance::carry_over,
+        copies::send_copy,
     },
 };
 
@@ -298,10 +297,7 @@ fn agree(feature: u32) {
     check(&reads, rng, CASES / 10);
 
     let received = TestNode::open(reads.dir.path(), 2);
-    let view = SnapshotSource::Pinned(PinnedDatabases::new(&reads.node.engine).unwrap().into());
-    let snapshot = carry_over(&view, &received.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&received.engine, &snapshot.meta, staged).unwrap();
+    send_copy(&reads.node, &received);
     reads.node = received;
     check(&reads, rng, CASES / 10);
 }

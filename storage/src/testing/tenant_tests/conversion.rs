@@ -15,9 +15,7 @@ use openraft::{
 
 use super::{
     ACME, MARKER, Owner, entries, events, hashes, is_locking, put, record, removal, replicate, revoke,
-    tenant,
-    travel::{send, view},
-    write,
+    tenant, travel::view, write,
 };
 use crate::{
     FEATURE, FindQuery, StorageError, StorageOptions,
@@ -27,6 +25,7 @@ use crate::{
     testing::{
         TestNode,
         commands::{code, create_database, insert, with_retry},
+        copies::send_copy,
         rotation_tests::shred,
     },
 };
@@ -138,7 +137,7 @@ fn a_member_without_the_key_and_one_with_a_snapshot_are_converting_until_they_ha
     replicate(&leader, &mut second);
     assert_eq!(second.engine.sessions().newest_log_time().unwrap(), Some(77_000));
     let third = TestNode::open(dir.path(), 3);
-    send(&second, &third);
+    send_copy(&second, &third);
     settle(&mut second);
     for node in [&second, &third] {
         assert_eq!(hashes(node, database), Err(ErrorCode::TenantKeyUnavailable.number()));

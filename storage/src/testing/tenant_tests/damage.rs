@@ -9,11 +9,7 @@ use coffer_document::ErrorCode;
 use coffer_keyring::{DatabaseId, MemberId};
 use coffer_testkit::SimDisk;
 
-use super::{
-    ACME, Owner, events, hashes, leader, replicate, revoke,
-    travel::{send, view},
-    write,
-};
+use super::{ACME, Owner, events, hashes, leader, replicate, revoke, travel::view, write};
 use crate::{
     ImageRepair, RepairStage, StorageError, StorageOptions,
     instance::opener::list,
@@ -21,6 +17,7 @@ use crate::{
     testing::{
         TestNode,
         commands::{code, create_database, drop_database, insert},
+        copies::send_copy,
     },
 };
 
@@ -237,7 +234,7 @@ fn no_damage_is_sent_until_the_repair_has_failed_and_then_the_receiver_knows_it(
     leader.engine.repairs().give_up(id);
     assert!(view(&leader).with_images().unwrap().has_damaged_image());
     let third = TestNode::open(dir.path(), 3);
-    send(&leader, &third);
+    send_copy(&leader, &third);
     assert_eq!(stages(&third), [RepairStage::Isolated]);
     assert!(matches!(receive(&leader, &third, database), Err(StorageError::DamagedImage(_))));
     assert!(receive(&follower, &third, database).unwrap().install().unwrap());

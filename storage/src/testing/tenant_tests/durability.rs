@@ -9,15 +9,11 @@ use coffer_keyring::DatabaseId;
 use coffer_testkit::SimDisk;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 
-use super::{
-    ACME, entries, hashes, leader, replicate, revoke,
-    travel::{send, view},
-    write,
-};
+use super::{ACME, entries, hashes, leader, replicate, revoke, travel::view, write};
 use crate::{
     StorageError, StorageOptions,
     instance::BacklogFiles,
-    testing::{TestNode, commands::count, keyring},
+    testing::{TestNode, commands::count, copies::send_copy, keyring},
 };
 
 /// `w`rite, `g`rant, `r`evoke, `c`heckpoint: a backlog of two files, a lock with unflushed writes, and a second backlog.
@@ -96,7 +92,7 @@ fn files_that_may_be_ahead_are_not_served_before_the_log_is_applied() {
     assert_matches!(view(&node).with_images().unwrap().check_exact(), Err(StorageError::Busy(_)));
     // A member that needs a snapshot gets one, and waits likewise.
     let other = TestNode::open(dir.path(), 2);
-    send(&node, &other);
+    send_copy(&node, &other);
     owner.grant(&other);
     assert_eq!(hashes(&other, database), Err(ErrorCode::TenantKeyUnavailable.number()));
     assert!(view(&other).with_images().unwrap().check_exact().is_err());

@@ -1,4 +1,4 @@
-//! Images: a tenant's database in snapshots and restores, whoever has the key.
+//! Images: a tenant's database in copies, backups and restores, whoever has the key.
 
 use std::assert_matches;
 use std::sync::Arc;
@@ -8,18 +8,12 @@ use coffer_keyring::{DatabaseId, KeyOwner};
 use super::{MARKER, hashes, is_locking, leader, replicate, revoke, write};
 use crate::{
     Restoration, StorageError, StorageOptions,
-    snapshot::{Images, PinnedDatabases, SnapshotSource},
-    testing::{TestNode, commands::create_database, conformance::carry_over, keyring},
+    snapshot::{Images, PinnedDatabases},
+    testing::{TestNode, commands::create_database, copies::send_copy, keyring},
 };
 
 pub(super) fn view(node: &TestNode) -> Arc<PinnedDatabases> {
     Arc::new(PinnedDatabases::new(&node.engine).unwrap())
-}
-
-pub(super) fn send(from: &TestNode, to: &TestNode) {
-    let snapshot = carry_over(&SnapshotSource::Pinned(view(from)), &to.engine);
-    let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    crate::snapshot::install(&to.engine, &snapshot.meta, staged).unwrap();
 }
 
 #[test]
@@ -42,8 +36,8 @@ fn a_database_passes_through_members_that_never_had_its_key() {
         }
     }
     let [third, fourth] = [3, 4].map(|id| TestNode::open(dir.path(), id));
-    send(&second, &third);
-    send(&third, &fourth);
+    send_copy(&second, &third);
+    send_copy(&third, &fourth);
     owner.grant(&fourth);
     assert_eq!(hashes(&fourth, database), hashes(&leader, database));
     assert_eq!(hashes(&fourth, unwritten), Ok(Vec::new()));
@@ -55,6 +49,7 @@ fn a_database_passes_through_members_that_never_had_its_key() {
         half(&third) == half(&second) && half(&fourth) != half(&second),
         "an open one gets a half of its own"
     );
+    drop(view(&second).with_images().unwrap());
     assert_eq!(std::fs::read_dir(second.engine.databases().temporary_dir()).unwrap().count(), 0);
 }
 

@@ -110,21 +110,14 @@ impl Raft for FakePeer {
     }
 
     async fn copy(&self, _: Request<Streaming<pb::CopyStep>>) -> Result<Response<Self::CopyStream>, Status> {
-        Err(Status::unimplemented("this peer is of release 0.2.0"))
+        std::future::pending().await
     }
 
     async fn read_export(
         &self,
         _: Request<pb::ReadExportRequest>,
     ) -> Result<Response<pb::ReadExportResponse>, Status> {
-        Err(Status::unimplemented("this peer is of release 0.2.0"))
-    }
-
-    async fn snapshot(
-        &self,
-        _: Request<Streaming<pb::SnapshotMessage>>,
-    ) -> Result<Response<pb::SnapshotResponse>, Status> {
-        std::future::pending().await
+        Err(Status::unimplemented("the fake peer has no databases"))
     }
 
     async fn transfer_leader(
