@@ -14,14 +14,16 @@ use crate::{
 
 impl ReplicaSet {
     /// The leader evaluates writes that reach nobody, loses its term to `rival`, and leads again without a restart.
+    /// The clients then retry those writes.
     pub(super) fn depose_and_reelect(&mut self, rival: u64) -> Step {
         let Some(id) = self.leader.as_ref().map(|leader| leader.id).filter(|id| *id != rival) else {
             return Ok(());
         };
         self.spread()?;
         let Some(term) = self.leader.as_ref().map(|leader| leader.term) else { return Ok(()) };
-        let commands = (0..3).map(|_| self.workload.next(&mut self.rng, self.truth.latest())).collect();
-        let proposals = self.sequence(id, term, commands)?;
+        let commands: Vec<_> =
+            (0..3).map(|_| self.workload.next(&mut self.rng, self.truth.latest())).collect();
+        let proposals = self.sequence(id, term, commands.clone())?;
         self.propose(id, term, proposals)?;
         for candidate in [rival, id] {
             self.elect(candidate)?;
@@ -31,6 +33,9 @@ impl ReplicaSet {
             self.spread()?;
         }
         self.stats.count("leaders deposed and elected again");
+        let term = self.members[&id].term();
+        let retries = self.sequence(id, term, commands)?;
+        self.propose(id, term, retries)?;
         self.propose_and_send()
     }
 
