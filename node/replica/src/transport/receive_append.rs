@@ -39,9 +39,9 @@ struct Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // The end of a leader's stream can mean that the leader has died, so wake the task for early elections.
-        if self.vote.get().is_some() {
-            self.member.stream_ended().send_replace(std::time::Instant::now());
+        // The end of a leader's stream can mean that the leader has died.
+        if let Some(vote) = self.vote.get() {
+            self.member.leader_streams().ended(vote.term);
         }
     }
 }
@@ -212,7 +212,11 @@ fn requests(
         {
             Ok(request) => {
                 let request = request?;
-                let _ = shared.vote.set(vote_to_pb(&request.vote));
+                shared.vote.get_or_init(|| {
+                    let vote = vote_to_pb(&request.vote);
+                    member.leader_streams().opened(vote.term);
+                    vote
+                });
                 Some((request, (member, incoming, check, shared)))
             }
             Err(fault) => {
