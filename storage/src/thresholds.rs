@@ -105,10 +105,11 @@ impl Thresholds {
 
 #[cfg(any(test, feature = "simulation"))]
 impl Thresholds {
-    /// Thresholds for tests, with which a few small documents take the paths that are meant for large collections.
+    /// Thresholds for tests, with which a few small documents take the paths that are meant for large collections. A member
+    /// never has many databases, unless a test asks for that with [`Self::as_with_many_databases`].
     pub(crate) const SMALL: Self = Self {
         dirty_databases: 8,
-        many_databases: 0,
+        many_databases: usize::MAX,
         backlog_bytes: 16 << 10,
         compaction_skips: 2000,
         old_table_age: Duration::from_mins(10),

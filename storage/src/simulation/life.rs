@@ -30,7 +30,9 @@ impl Life {
         options.block_cache_bytes = 1 << 20;
         // With one background thread, a seed is most reproducible.
         options.background_threads = 1;
-        options.thresholds = crate::Thresholds::SMALL;
+        // With many databases, small writes wait in backlogs, and checkpoints store those writes in shared files.
+        let small = crate::Thresholds::SMALL;
+        options.thresholds = if id % 2 == 1 { small.as_with_many_databases() } else { small };
         let keyring = open_keyring(disk, id)?;
         let log = LogStore::open(&options, &keyring).map_err(|error| format!("open the log: {error}"))?;
         keyring.next_incarnation().map_err(|error| format!("begin an incarnation: {error}"))?;

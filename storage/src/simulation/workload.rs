@@ -53,7 +53,7 @@ impl Workload {
         let name = format!("db{}", rng.random_range(0..NAMES));
         let id = rng.random_range(0..DOCUMENTS);
         let Some(database) = model.names.get(&name).copied() else { return plain(create_database(&name)) };
-        // From this record on, small writes wait in backlogs, and checkpoints store them in shared files.
+        // The record of a version is a write to the admin database that members evaluate themselves.
         if self.indexes && rng.random_bool(0.05) {
             return plain(record_own_features());
         }

@@ -276,16 +276,6 @@ fn a_plain_write_waits_and_then_comes_before_later_transactions() {
 }
 
 #[test]
-fn a_command_that_the_members_evaluate_wins_against_open_transactions() {
-    let (mut leader, _dir) = Leader::new();
-    let mut transaction = leader.begin(Isolation::Snapshot);
-    leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 5})).unwrap();
-    leader.node.feature = 6;
-    leader.node.run(remove(leader.a, 1));
-    assert_eq!(leader.commit(transaction), Err(ErrorCode::WriteConflict.number()));
-}
-
-#[test]
 fn only_serializable_transactions_fail_when_what_they_read_has_changed() {
     let cases: [(&str, Document, Write, bool); 7] = [
         ("b", doc! {"_id": 1}, |b| set(b, 1, doc! {"n": 1}), true),

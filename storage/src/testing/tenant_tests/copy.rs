@@ -23,7 +23,6 @@ use crate::{
     engine::{ADMIN, database_dir},
     raft_types::Vote,
     read_export,
-    simulation::commands::record_own_features,
     snapshot::{install, remove_overtaken_copy, reseal_copy},
     testing::{
         TestNode,
@@ -280,7 +279,8 @@ fn a_copy_is_exact_whatever_happens_meanwhile() {
         println!("COFFER_TEST_SEED={seed}");
         let mut set = Set::new(seed, 30);
         if seed % 2 == 1 {
-            set.run(record_own_features());
+            set.thresholds = set.thresholds.as_with_many_databases();
+            (1..=3).for_each(|member| set.lose_power(member));
         }
         set.churn = 0.4;
         for attempt in 0.. {

@@ -48,11 +48,16 @@ struct Pair {
     dir: tempfile::TempDir,
 }
 
+fn with_many_databases(dir: &Path) -> StorageOptions {
+    let small = StorageOptions::small(dir);
+    StorageOptions { thresholds: small.thresholds.as_with_many_databases(), ..small }
+}
+
 fn start(owner: &Owner, cluster: &ClusterId, id: u64, disk: SimDisk) -> Member {
     let shared = Arc::new(disk.clone());
     let path = Path::new("/m/keyring/keystore.json");
     let keyring = block_on(owner.service.keyring(path, cluster.clone(), MemberId(id), shared.clone()));
-    let options = StorageOptions { disk: shared, ..StorageOptions::small("/m") };
+    let options = StorageOptions { disk: shared, ..with_many_databases(Path::new("/m")) };
     Member { node: TestNode::try_open_with(options, keyring.unwrap()).unwrap(), disk }
 }
 
@@ -411,7 +416,7 @@ fn a_damaged_shared_file_is_found_and_stops_no_checkpoint() {
 #[test]
 fn without_encryption_a_drop_leaves_no_section_and_turning_encryption_on_loses_none() {
     let dir = tempfile::tempdir().unwrap();
-    let options = StorageOptions::small(dir.path().join("member-1"));
+    let options = with_many_databases(&dir.path().join("member-1"));
     let mut node = TestNode::try_open_with(options.clone(), plain_keyring(dir.path(), 1)).unwrap();
     begin(&mut node);
     let [kept, dropped] = ["kept", "dropped"].map(|name| node.run(create_database(name)).database_id);

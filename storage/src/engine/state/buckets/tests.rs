@@ -198,7 +198,10 @@ fn a_write_sees_the_buckets_of_pending_ones() {
     let mut states = twins.states();
     for _ in 0..25 {
         let action = Some(twins.some_write(&mut random));
-        for (state, evaluator) in states.iter_mut().zip([Evaluator::Members, Evaluator::Leader]) {
+        // An insert from a log of release 0.1.0 stores no buckets.
+        let plain =
+            if matches!(action, Some(Action::Insert(_))) { Evaluator::Members } else { Evaluator::Leader };
+        for (state, evaluator) in states.iter_mut().zip([plain, Evaluator::Leader]) {
             let command = Command { feature: FEATURE, action: action.clone(), ..Command::default() };
             let effect = evaluate(state, &command, 0, evaluator, Leading::default()).unwrap();
             state.add(Arc::new(effect.changes));

@@ -4,9 +4,7 @@ use coffer_keyring::{DatabaseId, KeyOwner};
 use coffer_testkit::SimDisk;
 
 use super::{RECEIVER, Set};
-use crate::{
-    StorageError, Thresholds, simulation::commands::record_own_features, testing::tenant_tests::travel::view,
-};
+use crate::{StorageError, Thresholds, testing::tenant_tests::travel::view};
 
 /// Enough databases that the fixed syncs of a copy don't decide the result.
 const MANY: u64 = 150;
@@ -101,8 +99,7 @@ fn closed_databases_are_copied_and_get_new_keys_with_few_syncs_and_without_being
 
 #[test]
 fn databases_with_unflushed_writes_are_copied_and_get_new_keys_with_few_syncs() {
-    let mut set = Set::with_small_databases(MANY, real_thresholds());
-    set.run(record_own_features());
+    let mut set = Set::with_small_databases(MANY, real_thresholds().as_with_many_databases());
     set.tenant_databases().into_iter().for_each(|id| set.insert(id.0));
     // Member 1 has the new writes in its memtables, and member 2 in the backlogs of closed databases.
     for leader in [1, 2] {
