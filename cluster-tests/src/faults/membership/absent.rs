@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use anyhow::bail;
 use async_trait::async_trait;
 use bson::doc;
 use coffer_client::{Client, Isolation, UpdateOptions};
