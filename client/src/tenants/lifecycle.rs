@@ -38,7 +38,7 @@ fn named(name: &str) -> NamedTenant {
 }
 
 impl Tenants {
-    /// All tenants with their details, also removed and erased ones; or only the one with a `name` that is not empty.
+    /// Describes the tenant called `name`. An empty `name` selects all tenants, including removed and erased tenants.
     ///
     /// # Errors
     /// There is no leader, or no tenant of this name.

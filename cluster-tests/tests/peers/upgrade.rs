@@ -24,7 +24,8 @@ const DATABASES: [&str; 2] = ["north", "south"];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the programs of the previous release in COFFER_RELEASED_BIN_DIR"]
 async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> anyhow::Result<()> {
-    let (released, current) = (released_programs()?, Binaries::find()?);
+    let released = released_programs()?;
+    let current = Binaries::find()?;
     let mut cluster = ClusterBuilder::new("upgrade").programs(released.clone()).start_secured().await?;
     until_in_force(&cluster, Features::PREVIOUS).await?;
     keys_required(&cluster).await?;
@@ -96,7 +97,8 @@ async fn members_of_both_releases_send_each_other_copies() -> anyhow::Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the programs of the previous release in COFFER_RELEASED_BIN_DIR"]
 async fn an_upgrade_that_holds_the_release_goes_back_with_all_data() -> anyhow::Result<()> {
-    let (released, current) = (released_programs()?, Binaries::find()?);
+    let released = released_programs()?;
+    let current = Binaries::find()?;
     let mut cluster = ClusterBuilder::new("held").programs(released.clone()).start_secured().await?;
     until_in_force(&cluster, Features::PREVIOUS).await?;
     set_store(&cluster).await?;

@@ -30,8 +30,9 @@ const DOWNGRADE_INTERVAL: Duration = Duration::from_secs(1);
 const RECORD_LIMIT: Duration = Duration::from_secs(5);
 
 impl Serving {
-    /// The features in force; no command that needs others may be proposed. This is the highest version with a system
-    /// record, and at least that of the previous release. Until there is a record, it is the lowest version among the members.
+    /// The features in force; no command that needs others may be proposed. The version in force is the highest version
+    /// with a system record, or the lowest version among the members if no record exists yet. The version in force is never lower than
+    /// the previous release's version.
     pub fn features(&self) -> Features {
         // Use the last membership in the log even if it isn't applied yet: its members receive what is proposed now.
         let metrics = self.raft.metrics();

@@ -140,14 +140,14 @@ impl Peers {
             sleep_until(next).await;
         }
         self.next_round = Some(Instant::now() + MIN_ROUND);
-        let names: Vec<_> = silent.iter().map(|peer| self.name(*peer)).collect();
-        match self.incompatible.values().next() {
-            Some(advice) if self.member.enter(MemberState::Recovering, advice) => tracing::error!("{advice}"),
-            Some(_) => {}
-            None => drop(
-                self.member
-                    .enter(MemberState::Recovering, format!("waiting for {}: {why}", names.join(", "))),
-            ),
+        if let Some(advice) = self.incompatible.values().next() {
+            let is_new_reason = self.member.enter(MemberState::Recovering, advice);
+            if is_new_reason {
+                tracing::error!("{advice}");
+            }
+        } else {
+            let names: Vec<_> = silent.iter().map(|peer| self.name(*peer)).collect();
+            self.member.enter(MemberState::Recovering, format!("waiting for {}: {why}", names.join(", ")));
         }
         let member = &self.member;
         let limit = self.limit;

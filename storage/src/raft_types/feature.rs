@@ -1,4 +1,4 @@
-//! Feature versions: the one place that compares them.
+//! Defines the feature versions. No other module compares version numbers.
 //!
 //! A release has one version, which covers all the formats that the release adds. Members of this release and of the
 //! [previous one](Features::PREVIOUS) can form a replica set, and stored data of every version opens.

@@ -169,7 +169,7 @@ impl PinnedDatabases {
     /// Passes the keys and values of a database to `take`, in order. Blocks.
     ///
     /// # Errors
-    /// Those of `take`, and as [`PinnedDatabases::writes_end`].
+    /// Any error that `take` returns, and the errors of [`PinnedDatabases::writes_end`].
     pub fn scan<E: From<StorageError>>(
         &self,
         id: DatabaseId,

@@ -31,7 +31,7 @@ pub fn install(to: &Engine, copy: &Snapshot) -> Result<(), StorageError> {
     snapshot::install(to, &copy.meta, staged)
 }
 
-/// Replaces the databases of `to` by those of `from`.
+/// Copies all databases of the member `from` to the member `to`, whose own databases are replaced.
 pub fn send_copy(from: &TestNode, to: &TestNode) {
     install(&to.engine, &stage_copy(&from.engine, &to.engine).unwrap()).unwrap();
 }

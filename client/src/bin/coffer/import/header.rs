@@ -119,7 +119,8 @@ fn rows(text: &str, delimiter: u8) -> Vec<Record> {
     std::iter::from_fn(|| records.next().ok()?).collect()
 }
 
-/// The separator that leaves the fewest rows undivided, and among equals the one that finds the most names.
+/// Chooses the separator that leaves the fewest rows undivided. If several separators tie, the separator that finds the most
+/// column names wins.
 fn separator(text: &str) -> u8 {
     let merit = |separator: &u8| {
         let mut rows = rows(text, *separator);

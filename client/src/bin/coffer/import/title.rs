@@ -63,7 +63,8 @@ pub fn header_index(rows: &[Record], layout: &Layout<'_>) -> Result<usize, Strin
             Role::Data => {}
             Role::Header => return Ok(comments + at),
             Role::Unclear => {
-                let (first, later) = (rows[0].line, rows[at].line);
+                let first = rows[0].line;
+                let later = rows[at].line;
                 return Err(format!(
                     "cannot tell whether the header is line {first}, or line {later} below a title: remove the title, or else \
                      give each column a name in line {first} and check the separators and values in line {later}"
