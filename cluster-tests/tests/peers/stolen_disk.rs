@@ -42,7 +42,7 @@ async fn start(name: &str) -> anyhow::Result<(Cluster, String)> {
 
 /// Makes every call in every guise.
 async fn only_calls_without_data_pass(cluster: &Cluster, cluster_id: &str) -> anyhow::Result<()> {
-    for guise in [Guise::Sealed, Guise::WithOwnKey, Guise::EarlierVersion] {
+    for guise in [Guise::Sealed, Guise::WithOwnKey, Guise::WithoutProof] {
         for member in [1, 2].map(|id| cluster.member(id)) {
             let errors = Thief::new(cluster, cluster_id, STOLEN, guise)?.call_all(member).await?;
             let passed = errors.iter().filter(|(_, error)| {

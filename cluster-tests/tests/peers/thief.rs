@@ -25,8 +25,8 @@ pub const PEER_NAME: &str = "member.coffer.invalid";
 pub enum Guise {
     Sealed,
     WithOwnKey,
-    /// A version without keys. Needs members whose certificates have [`PEER_NAME`].
-    EarlierVersion,
+    /// A caller that starts HTTP/2 without any proof. Needs members whose certificates have [`PEER_NAME`].
+    WithoutProof,
 }
 
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub struct Thief {
     cluster: String,
     id: u64,
     tls: Arc<MemberTls>,
-    earlier: Option<ClientTls>,
+    without_proof: Option<ClientTls>,
 }
 
 /// What members have sent to the address of the stolen one.
@@ -64,12 +64,12 @@ impl Thief {
                 Ed25519KeyPair::from_seed_unchecked(&[7; 32]).ok().context("a key")?,
             )));
         }
-        let earlier = ClientTls { ca: Some(ca.into()), certificate: Some(certificate.into()) };
+        let without_proof = ClientTls { ca: Some(ca.into()), certificate: Some(certificate.into()) };
         Ok(Self {
             cluster: cluster_id.to_owned(),
             id,
             tls,
-            earlier: (guise == Guise::EarlierVersion).then_some(earlier),
+            without_proof: (guise == Guise::WithoutProof).then_some(without_proof),
         })
     }
 
@@ -170,7 +170,7 @@ struct ToMember(Thief, u64);
 
 impl Dial for ToMember {
     async fn secure(&self, host: &str, stream: TcpStream) -> io::Result<Box<dyn Stream>> {
-        match &self.0.earlier {
+        match &self.0.without_proof {
             Some(client) => client.connect(PEER_NAME, stream, "h2").await,
             None => self.0.tls.to_peer(self.1).secure(host, stream).await,
         }

@@ -54,8 +54,8 @@ pub struct Presented {
     pub subject: String,
     /// The member's id, on a connection between members.
     pub member: Option<u64>,
-    /// The keys that a member has proven on this connection; `None` if its version knows no proofs.
-    pub keys: Option<Vec<PublicKey>>,
+    /// The keys that a member has proven on this connection.
+    pub keys: Vec<PublicKey>,
     chain: Vec<CertificateDer<'static>>,
 }
 
@@ -141,7 +141,7 @@ impl MemberTls {
         let presented = session.peer_certificates().map(|chain| self.files.identify(chain, is_peer));
         let mut presented = presented.transpose().map_err(io::Error::other)?;
         if let (Some(peer), Some(binding)) = (&mut presented, Binding::of(session, End::Callee)?) {
-            peer.keys = Some(binding.exchange(&mut stream, &self.keys()).await?);
+            peer.keys = binding.exchange(&mut stream, &self.keys()).await?;
         }
         Ok((Box::new(stream), presented))
     }
@@ -285,7 +285,7 @@ impl MemberFiles {
                 first.subject, self.cluster
             ));
         }
-        Ok(Presented { subject: first.subject, member, keys: None, chain: chain.to_vec() })
+        Ok(Presented { subject: first.subject, member, keys: Vec::new(), chain: chain.to_vec() })
     }
 }
 

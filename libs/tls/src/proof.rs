@@ -18,7 +18,7 @@ use tokio_rustls::rustls::{ConnectionCommon, ProtocolVersion};
 
 use crate::Stream;
 
-/// The name of the protocol for ALPN. Members of earlier versions don't know it, and start HTTP/2 at once.
+/// The name of the protocol for ALPN.
 pub(crate) const PROTOCOL: &[u8] = b"coffer-peer/1";
 
 /// Keys in one proof: the current one, and some that it replaced.
@@ -68,12 +68,12 @@ pub(crate) struct Binding {
 }
 
 impl Binding {
-    /// `None` if the other end doesn't know the protocol.
+    /// `None` if the other end has not agreed on the protocol, and so proves no key.
     pub(crate) fn of<Side>(session: &ConnectionCommon<Side>, end: End) -> io::Result<Option<Self>> {
         if session.alpn_protocol() != Some(PROTOCOL) {
             return Ok(None);
         }
-        // In earlier versions, two sessions can be made to export the same value (RFC 7627).
+        // Before TLS 1.3, two sessions can be made to export the same value (RFC 7627).
         if session.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
             return Err(io::Error::other("members need TLS 1.3 with each other"));
         }

@@ -267,11 +267,11 @@ async fn peers_prove_their_keys_in_both_directions() {
     let set = Fixture::new();
     let one = set.member(1);
     let two = set.member(2);
-    let has_key = |peer: &Presented| match peer.keys.as_ref().unwrap().contains(&key(1).public_key()) {
+    let has_key = |peer: &Presented| match peer.keys.contains(&key(1).public_key()) {
         true => Ok(()),
         false => Err("lacks its key"),
     };
-    assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys, Some(Vec::new()));
+    assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys, Vec::<PublicKey>::new());
     assert_eq!(
         handshake(&one, "", two.to_peer(1).requiring(has_key)).await.unwrap_err(),
         "member 1 lacks its key"
@@ -279,7 +279,7 @@ async fn peers_prove_their_keys_in_both_directions() {
     one.show_key(key(1));
     (2..=7).for_each(|seed| two.show_key(key(seed)));
     let caller = handshake(&one, "", two.to_peer(1).requiring(has_key)).await.unwrap().unwrap();
-    assert_eq!(caller.keys.unwrap(), [7, 6, 5, 4].map(|seed| key(seed).public_key()));
+    assert_eq!(caller.keys, [7, 6, 5, 4].map(|seed| key(seed).public_key()));
 }
 
 /// Shows the public half of a key with a signature that was seen on another connection.
@@ -303,6 +303,6 @@ async fn a_proof_is_good_for_one_connection() {
     let two = set.member(2);
     two.show_key(Arc::new(Replayed::default()));
     for proven in [1, 0] {
-        assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys.unwrap().len(), proven);
+        assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys.len(), proven);
     }
 }

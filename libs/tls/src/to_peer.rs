@@ -53,15 +53,14 @@ impl Dial for ToPeer {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(self.clone()))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(self.tls.peer_identity())));
-        // Members of earlier versions refuse a list without h2.
-        config.alpn_protocols = vec![PROTOCOL.to_vec(), b"h2".to_vec()];
+        config.alpn_protocols = vec![PROTOCOL.to_vec()];
         let name = ServerName::try_from(PEER_NAME).map_err(io::Error::other)?;
         let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         let session = stream.get_ref().1;
         let chain = session.peer_certificates().unwrap_or_default();
         let mut peer = self.tls.identify_peer(chain).map_err(io::Error::other)?;
         if let Some(binding) = Binding::of(session, End::Caller)? {
-            peer.keys = Some(binding.exchange(&mut stream, &self.tls.keys()).await?);
+            peer.keys = binding.exchange(&mut stream, &self.tls.keys()).await?;
         }
         (self.condition)(&peer).map_err(|reason| io::Error::other(format!("member {} {reason}", self.id)))?;
         Ok(Box::new(self.tls.outgoing.add(stream, peer, self.condition.clone())))

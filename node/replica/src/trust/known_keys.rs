@@ -93,18 +93,16 @@ impl KnownKeys {
     }
 
     /// Checks that `member` may send and receive data on a connection. `shown` has the keys that the member has proven
-    /// on that connection, and is `None` if the member's release has no peer keys.
+    /// on that connection.
     ///
     /// # Errors
     /// Why the member is refused, as a sentence without its subject.
-    pub(super) fn admits(&self, member: u64, shown: Option<&[PublicKey]>) -> Result<(), &'static str> {
+    pub(super) fn admits(&self, member: u64, shown: &[PublicKey]) -> Result<(), &'static str> {
         match shown {
-            // A peer that supports keys but proves none is refused even before keys are required.
-            Some([]) => Err("is sealed, or has only a member's certificate"),
-            Some(shown) if self.is_among(member, shown) => Ok(()),
-            _ if !self.is_required => Ok(()),
-            Some(_) => Err("has not shown that it can use the customer key"),
-            None => Err("runs an earlier version, or has only a member's certificate"),
+            // Also before keys are required.
+            [] => Err("is sealed, or has only a member's certificate"),
+            _ if !self.is_required || self.is_among(member, shown) => Ok(()),
+            _ => Err("has not shown that it can use the customer key"),
         }
     }
 
@@ -191,18 +189,13 @@ mod tests {
     fn once_keys_are_required_only_the_verified_one_of_that_member_counts() {
         let mut known = KnownKeys::new(key(1, 1), keys(&[key(2, 1), key(3, 1)], false));
         let admitted = |known: &KnownKeys| {
-            let shown: [Option<&[PublicKey]>; 5] = [
-                None,
-                Some(&[]),
-                Some(&[public(2, 9)]),
-                Some(&[public(3, 1)]),
-                Some(&[public(2, 2), public(2, 1)]),
-            ];
+            let shown: [&[PublicKey]; 4] =
+                [&[], &[public(2, 9)], &[public(3, 1)], &[public(2, 2), public(2, 1)]];
             shown.map(|shown| known.admits(2, shown).is_ok())
         };
-        assert_eq!(admitted(&known), [true, false, true, true, true], "during an upgrade");
+        assert_eq!(admitted(&known), [false, true, true, true], "before keys are required");
         known.require();
-        assert_eq!(admitted(&known), [false, false, false, false, true]);
+        assert_eq!(admitted(&known), [false, false, false, true]);
         assert_eq!(KnownKeys::new(key(1, 1), known.stored()), known, "after a restart");
     }
 
@@ -236,7 +229,7 @@ mod tests {
         known.pin(&key(3, 1), &[2, 3].into());
         known.require();
         assert_eq!(known.stored(), PeerKeys::default());
-        assert!(known.accepts(&key(2, 9)) && known.admits(2, None).is_ok());
+        assert!(known.accepts(&key(2, 9)) && known.admits(2, &[public(2, 9)]).is_ok());
     }
 
     #[test]

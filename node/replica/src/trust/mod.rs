@@ -141,14 +141,14 @@ impl PeerTrust {
     /// certificate, and the rest depends on `peer.keys`, the peer keys that it has proven on this connection:
     /// - An empty list: always refused. The peer is sealed, or has only a member's certificate.
     /// - A list with the peer's verified key: always admitted.
-    /// - Only other keys, or `None` for a release without peer keys: admitted until keys are required.
+    /// - Only other keys: admitted until keys are required.
     ///
     /// This doesn't check whether the peer is still a member: see [`Self::was_removed`].
     ///
     /// # Errors
     /// Why the peer is refused, as a sentence without its subject, such as "is not a member".
     pub fn admits(&self, peer: &Presented) -> Result<(), &'static str> {
-        self.known.borrow().admits(peer.member.ok_or("is not a member")?, peer.keys.as_deref())
+        self.known.borrow().admits(peer.member.ok_or("is not a member")?, &peer.keys)
     }
 
     /// Records the members of the last applied membership, so that [`Self::was_removed`] can recognize them after their
@@ -240,8 +240,8 @@ impl PeerTrust {
         let trust = self.clone();
         Some(dial.requiring(move |peer| match showing {
             Showing::Certificate => Ok(()),
-            Showing::AnyKey if peer.keys.as_ref().is_some_and(|keys| !keys.is_empty()) => Ok(()),
-            Showing::AnyKey => Err("is sealed, or runs an earlier version"),
+            Showing::AnyKey if !peer.keys.is_empty() => Ok(()),
+            Showing::AnyKey => Err("is sealed"),
             Showing::VerifiedKey => trust.admits(peer),
         }))
     }
