@@ -151,35 +151,28 @@ async fn an_import_stores_all_but_what_cannot_be_stored() {
         })
         .collect();
     fs::write(&file, lines.join("\n")).unwrap();
-    for whole in [false, true] {
-        let member = FakeMember::start(1).await;
-        if whole {
-            member.refuse_whole_inserts();
-        }
-        let import =
-            ["import", "d.c", file.to_str().unwrap(), "--batch", "100", "--refused", rest.to_str().unwrap()];
-        let output = run(&member, &import).await;
-        assert_eq!(output.status.code(), Some(1));
-        assert!(text(&output.stdout).starts_with("260 documents: 257 inserted, 0 already there, 3 refused"));
-        let said = text(&output.stderr);
-        for why in
-            ["document 101: ", "document 251: duplicate name 'a'", "document 252: $oid must be written"]
-        {
-            assert!(said.contains(why), "{said}");
-        }
-        assert!(said.contains("refused documents are in") && !said.contains("repeat"), "{said}");
-        assert_eq!(member.stored().len(), 257);
-        let rest = fs::read_to_string(&rest).unwrap();
-        let mut rest: Vec<&str> = rest.lines().collect();
-        rest.sort_unstable();
-        let first = "{\"_id\":[{\"$numberInt\":\"1\"}],\"n\":{\"$numberInt\":\"101\"}}";
-        assert_eq!(rest, [&lines[250], &lines[251], first]);
-
-        // Again: no duplicates, and the same rejections.
-        let output = run(&member, &import).await;
-        assert!(text(&output.stdout).starts_with("260 documents: 0 inserted, 257 already there, 3 refused"));
-    }
     let member = FakeMember::start(1).await;
+    let import =
+        ["import", "d.c", file.to_str().unwrap(), "--batch", "100", "--refused", rest.to_str().unwrap()];
+    let output = run(&member, &import).await;
+    assert_eq!(output.status.code(), Some(1));
+    assert!(text(&output.stdout).starts_with("260 documents: 257 inserted, 0 already there, 3 refused"));
+    let said = text(&output.stderr);
+    for why in ["document 101: ", "document 251: duplicate name 'a'", "document 252: $oid must be written"] {
+        assert!(said.contains(why), "{said}");
+    }
+    assert!(said.contains("refused documents are in") && !said.contains("repeat"), "{said}");
+    assert_eq!(member.stored().len(), 257);
+    let refused = fs::read_to_string(&rest).unwrap();
+    let mut refused: Vec<&str> = refused.lines().collect();
+    refused.sort_unstable();
+    let first = "{\"_id\":[{\"$numberInt\":\"1\"}],\"n\":{\"$numberInt\":\"101\"}}";
+    assert_eq!(refused, [&lines[250], &lines[251], first]);
+
+    // Again: no duplicates, and the same rejections.
+    let output = run(&member, &import).await;
+    assert!(text(&output.stdout).starts_with("260 documents: 0 inserted, 257 already there, 3 refused"));
+
     let rest = rest.to_str().unwrap();
     let same = run(&member, &["import", "d.c", rest, "--refused", rest]).await;
     failed(&same, 2, "--refused must not be the imported file");

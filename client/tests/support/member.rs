@@ -41,8 +41,6 @@ struct Inner {
     commands: Mutex<Vec<RunCommandRequest>>,
     /// The answer to a command; `{ok: 1}` by default.
     reply: Mutex<Option<Document>>,
-    /// Whether a single invalid document ends an unordered insert too, as in 0.1.0.
-    refuses_whole_inserts: Mutex<bool>,
     insert: Script,
     find: Script,
     command: Script,
@@ -189,10 +187,6 @@ impl FakeMember {
         self.inner.insert.push(steps);
     }
 
-    pub fn refuse_whole_inserts(&self) {
-        *self.inner.refuses_whole_inserts.lock() = true;
-    }
-
     pub fn on_find(&self, steps: impl IntoIterator<Item = Step>) {
         self.inner.find.push(steps);
     }
@@ -240,8 +234,7 @@ impl FakeMember {
         let mut answer = InsertResponse { applied_index: 7, ..InsertResponse::default() };
         let documents = request.documents.iter().map(|bytes| Document::from_reader(bytes.as_ref()).unwrap());
         let documents: Vec<Document> = documents.collect();
-        let whole = !request.unordered || *self.inner.refuses_whole_inserts.lock();
-        if whole && documents.iter().any(|document| document.get_array("_id").is_ok()) {
+        if !request.unordered && documents.iter().any(|document| document.get_array("_id").is_ok()) {
             let code = [("code", "53"), ("code_name", "InvalidIdField")];
             return Err(super::failure(tonic::Code::InvalidArgument, "REFUSED", &code));
         }

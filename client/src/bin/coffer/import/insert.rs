@@ -4,22 +4,11 @@ use std::collections::HashMap;
 
 use bson::{Bson, Document, doc};
 use coffer_client::{Collection, Error, FindOptions, InsertManyOptions, InsertManyResult, WriteError};
-use coffer_proto::ErrorCode;
 use futures::TryStreamExt;
 
 use super::tally::Tally;
 use crate::ext_json::to_line;
 use crate::failure::Failure;
-
-/// MongoDB's error codes for a document that no collection accepts: nested too deep, invalid BSON, a name with a dollar
-/// sign, an `_id` of an invalid type, too large. Members of 0.1.0 reject the whole write because of it.
-const OWN_FAULTS: &[ErrorCode] = &[
-    ErrorCode::Overflow,
-    ErrorCode::InvalidBSON,
-    ErrorCode::DollarPrefixedFieldName,
-    ErrorCode::InvalidIdField,
-    ErrorCode::BSONObjectTooLarge,
-];
 
 /// Inserts a batch and counts the result of each document.
 pub async fn insert(
@@ -27,30 +16,15 @@ pub async fn insert(
     batch: Vec<(u64, Document)>,
     tally: &mut Tally,
 ) -> Result<(), Failure> {
-    let mut parts = vec![&batch[..]];
-    while let Some(part) = parts.pop() {
-        let documents = part.iter().map(|(_, document)| document.clone());
-        match collection.insert_many(documents, InsertManyOptions { unordered: true }).await {
-            Ok(outcome) => settle(collection, part, outcome, tally).await?,
-            Err(Error::Refused { code, .. }) if ErrorCode::is_among(code, OWN_FAULTS) && part.len() > 1 => {
-                // One document refused the whole write: find it by halving the batch.
-                let (first, second) = part.split_at(part.len() / 2);
-                parts.extend([second, first]);
-            }
-            Err(Error::Refused { code, code_name, message, .. }) if ErrorCode::is_among(code, OWN_FAULTS) => {
-                let (position, document) = &part[0];
-                tally.refuse(*position, &format!("{message} ({code_name})"), || {
-                    to_line(document.clone(), true)
-                })?;
-            }
-            Err(Error::Partial { done, source }) => {
-                tally.inserted += done;
-                return Err((*source).into());
-            }
-            Err(error) => return Err(error.into()),
+    let documents = batch.iter().map(|(_, document)| document.clone());
+    match collection.insert_many(documents, InsertManyOptions { unordered: true }).await {
+        Ok(outcome) => settle(collection, &batch, outcome, tally).await,
+        Err(Error::Partial { done, source }) => {
+            tally.inserted += done;
+            Err((*source).into())
         }
+        Err(error) => Err(error.into()),
     }
-    Ok(())
 }
 
 /// Counts the result of each document of a write.
