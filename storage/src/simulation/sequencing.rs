@@ -67,7 +67,7 @@ impl ReplicaSet {
             self.truth.note_evaluated(&mut command);
             let request = Request::new(term, vec![command], Grouping::Pipelined);
             let sequencer = life.sequencers.entry(database).or_insert_with(|| Sequencer::new(database));
-            if sequencer.is_blocked(life.engine.transactions(), &request) {
+            if sequencer.is_blocked(life.engine.transactions(), request.term) {
                 self.stats.count("writes behind a barrier");
                 continue;
             }

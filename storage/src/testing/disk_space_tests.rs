@@ -58,7 +58,7 @@ fn is_refused(node: &TestNode, db: u64, action: Action) -> bool {
         Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() };
     let request = Request::new(node.term, vec![command], Grouping::Alone);
     let mut sequencer = Sequencer::new(DatabaseId(db));
-    assert!(!sequencer.is_blocked(node.engine.transactions(), &request));
+    assert!(!sequencer.is_blocked(node.engine.transactions(), request.term));
     let step = sequencer.sequence(node.engine.transactions(), &request);
     matches!(step, Err(StorageError::DiskFull(error)) if error.code == ErrorCode::OutOfDiskSpace)
 }

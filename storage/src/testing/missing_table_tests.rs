@@ -90,7 +90,7 @@ fn an_id_in_a_missing_table_is_not_inserted_again_and_the_damage_is_recorded() {
     let command = Command { format: wire::FORMAT, feature: FEATURE, action, ..Command::default() };
     let request = Request::new(node.term, vec![command], Grouping::Pipelined);
     let mut sequencer = Sequencer::new(database);
-    assert!(!sequencer.is_blocked(node.engine.transactions(), &request));
+    assert!(!sequencer.is_blocked(node.engine.transactions(), request.term));
     let step = sequencer.sequence(node.engine.transactions(), &request);
     let error = step.map(|step| proposed(step).1).unwrap_err();
     assert!(error.is_corruption(), "{error}");

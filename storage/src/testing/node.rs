@@ -131,7 +131,7 @@ impl TestNode {
 
     /// Evaluates a request that needn't wait.
     pub fn sequence(&self, sequencer: &mut Sequencer, request: &Request) -> Step {
-        assert!(!sequencer.is_blocked(self.engine.transactions(), request));
+        assert!(!sequencer.is_blocked(self.engine.transactions(), request.term));
         sequencer.sequence(self.engine.transactions(), request).unwrap()
     }
 

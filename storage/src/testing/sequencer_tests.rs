@@ -143,17 +143,17 @@ fn effects_on_pending_effects_equal_commands_that_members_evaluate() {
                 old.run_command(Command { feature: Feature::Effects.since() - 1, ..command.clone() });
             let sequencer = &mut sequencers[usize::from(database_of(&command).unwrap().0 != databases[0])];
             let request = Request::new(new.term, vec![command], Grouping::Pipelined);
-            if sequencer.is_blocked(new.engine.transactions(), &request) {
+            if sequencer.is_blocked(new.engine.transactions(), request.term) {
                 apply(&new, std::mem::take(&mut pending));
             }
             let mut next = new.sequence(sequencer, &request);
             if matches!(next, Step::Again) {
                 assert!(
-                    sequencer.is_blocked(new.engine.transactions(), &request),
+                    sequencer.is_blocked(new.engine.transactions(), request.term),
                     "a retry waits for its first try"
                 );
                 apply(&new, std::mem::take(&mut pending));
-                assert!(!sequencer.is_blocked(new.engine.transactions(), &request));
+                assert!(!sequencer.is_blocked(new.engine.transactions(), request.term));
                 next = new.sequence(sequencer, &request);
             }
             let (proposal, mut results) = proposed(next);
@@ -209,7 +209,7 @@ fn writes_wait_behind_a_change_of_the_catalog() {
         leader.evaluate(create_indexes(leader.db, "c", &[doc! {"key": {"n": 1}, "unique": true}]));
     let twins =
         leader.request([insert(leader.db, "c", &[doc! {"_id": 1}, doc! {"_id": 2}])], Grouping::Alone);
-    assert!(leader.sequencer.is_blocked(leader.node.engine.transactions(), &twins));
+    assert!(leader.sequencer.is_blocked(leader.node.engine.transactions(), twins.term));
     leader.commit(barrier);
     let (_, results) = proposed(leader.node.sequence(&mut leader.sequencer, &twins));
     assert_eq!((results[0].inserted, results[0].failures.len()), (1, 1));

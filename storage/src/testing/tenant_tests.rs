@@ -156,7 +156,7 @@ fn refusal(node: &TestNode, action: Action) -> StorageError {
         Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() };
     let mut sequencer = Sequencer::new(crate::sequencer::database_of(&command).unwrap());
     let request = Request::new(node.term, vec![command], Grouping::Alone);
-    assert!(!sequencer.is_blocked(node.engine.transactions(), &request));
+    assert!(!sequencer.is_blocked(node.engine.transactions(), request.term));
     sequencer.sequence(node.engine.transactions(), &request).err().expect("it is refused")
 }
 

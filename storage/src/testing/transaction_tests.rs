@@ -124,7 +124,7 @@ impl Leader {
                     .sequencers
                     .entry(*id)
                     .or_insert_with(|| Sequencer::new(*id))
-                    .is_blocked_in(engine.transactions(), term)
+                    .is_blocked(engine.transactions(), term)
             );
         }
         self.commits += 1;
@@ -372,7 +372,7 @@ fn a_commit_waits_for_the_drop_of_one_of_its_databases_and_then_fails_as_a_whole
         .for_each(|db| drop(leader.write(&mut transaction, set(db, 1, doc! {"n": 1})).unwrap()));
     let (pending, _) = proposed(leader.step(&leader.request(drop_database("b", b))));
     let sequencer = leader.sequencers.get_mut(&DatabaseId(b)).unwrap();
-    assert!(sequencer.is_blocked_in(leader.node.engine.transactions(), leader.node.term));
+    assert!(sequencer.is_blocked(leader.node.engine.transactions(), leader.node.term));
     leader.apply(pending);
     assert_eq!(leader.commit(transaction), Err(ErrorCode::WriteConflict.number()));
     assert_eq!(leader.documents(a)[0].get_i32("n").unwrap(), 0);

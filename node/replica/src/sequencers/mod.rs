@@ -389,10 +389,10 @@ impl Task {
             && let Some(mut job) = self.waiting.pop_front_if(|job| match &job.work {
                 // A loan ends the step even if its caller has gone, because `is_short` has not checked the jobs behind
                 // it.
-                Work::Lend(term) => !self.sequencer.is_blocked_in(engine.transactions(), *term),
+                Work::Lend(term) => !self.sequencer.is_blocked(engine.transactions(), *term),
                 _ if job.caller.is_closed() => true,
-                Work::Write(request, _) => !self.sequencer.is_blocked(engine.transactions(), request),
-                Work::Commit(commit, _) => !self.sequencer.is_blocked_in(engine.transactions(), commit.term),
+                Work::Write(request, _) => !self.sequencer.is_blocked(engine.transactions(), request.term),
+                Work::Commit(commit, _) => !self.sequencer.is_blocked(engine.transactions(), commit.term),
             })
         {
             let step = match &mut job.work {

@@ -42,7 +42,7 @@ pub struct Commit {
 }
 
 impl Commit {
-    /// Proposes it. `sequencers` are those of its databases, in order, and [not blocked](Sequencer::is_blocked_in).
+    /// Proposes the commit. `sequencers` are those of the commit's databases, in order, and [not blocked](Sequencer::is_blocked).
     /// Blocks.
     ///
     /// # Errors

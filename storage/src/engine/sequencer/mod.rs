@@ -206,13 +206,8 @@ impl Sequencer {
         }
     }
 
-    /// Whether `request` has to wait until a barrier is applied or refused.
-    pub fn is_blocked(&mut self, manager: &TransactionManager, request: &Request) -> bool {
-        self.is_blocked_in(manager, request.term)
-    }
-
     /// Whether an evaluation in `term` has to wait until a barrier is applied or refused.
-    pub fn is_blocked_in(&mut self, manager: &TransactionManager, term: u64) -> bool {
+    pub fn is_blocked(&mut self, manager: &TransactionManager, term: u64) -> bool {
         if term > self.term {
             let ended = std::mem::replace(self, Self { term, ..Self::new(self.database) });
             // Planted: effects that another leader has discarded or overwritten are still read.

@@ -58,7 +58,7 @@ impl Switch {
     ) -> Result<Option<Proposal>, StorageError> {
         assert!(sequencers.iter().map(|sequencer| &sequencer.database).eq(self.staged.keys()));
         for sequencer in sequencers.iter_mut() {
-            sequencer.is_blocked_in(manager, self.term);
+            sequencer.is_blocked(manager, self.term);
             if sequencer.term != self.term || !sequencer.pending.is_empty() {
                 return Ok(None);
             }
