@@ -1,8 +1,5 @@
 //! RocksDB on the encrypted file system: everything that an instance does, and that nothing of it can
 //! be read on disk.
-#![allow(missing_docs)]
-
-mod encrypted_fs_support;
 
 use std::assert_matches;
 use std::fs;
@@ -11,9 +8,10 @@ use std::sync::Arc;
 
 use coffer_disk::RealDisk;
 use coffer_storage::encrypted_fs::{EncryptedFsError, InstanceState, check_instance, header_key_versions};
-use encrypted_fs_support::*;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, IngestExternalFileOptions, SstFileWriter};
+
+use crate::support::*;
 
 fn disk() -> Arc<RealDisk> {
     Arc::new(RealDisk)
@@ -126,7 +124,7 @@ fn external_files_are_ingested() {
 }
 
 /// Writes through every kind of file and returns what a reader of the disk finds.
-fn markers_of_a_life(keys: impl Fn() -> encrypted_fs_support::OptionalKeys) -> usize {
+fn markers_of_a_life(keys: impl Fn() -> OptionalKeys) -> usize {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
     let db = open(disk(), keys(), &path).unwrap();

@@ -1,18 +1,17 @@
 //! Damage and tampering under RocksDB: whatever is changed on disk, an error names the file, or
 //! the change is without effect; never other data, never a panic.
-#![allow(missing_docs, unsafe_code)] // an option that only the C API has
-
-mod encrypted_fs_support;
+#![allow(unsafe_code)] // an option that only the C API has
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use coffer_testkit::SimDisk;
 use coffer_testkit::seeds::seed;
-use encrypted_fs_support::*;
 use librocksdb_sys as ffi;
 use rand::RngExt;
 use rocksdb::{AsRawPtr, ColumnFamilyDescriptor, DB, DBCompressionType, Options};
+
+use crate::support::*;
 
 const DIR: &str = "/db";
 /// Records in the instance of [`build`].

@@ -2,9 +2,6 @@
 //!
 //! Records are written in order, so the recovered ones must be 0 to n for some n that includes all that had been
 //! acknowledged as durable: no losses and no gaps.
-#![allow(missing_docs)]
-
-mod encrypted_fs_support;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,9 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use coffer_testkit::seeds::seed;
 use coffer_testkit::sim::{Fault, FaultKind, OpKind, SimDisk};
-use encrypted_fs_support::*;
 use rand::{Rng, RngExt};
 use rocksdb::{DB, WriteOptions};
+
+use crate::support::*;
 
 const DIR: &str = "/data/db";
 

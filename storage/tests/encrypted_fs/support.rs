@@ -1,5 +1,4 @@
 //! What the tests of the encrypted file system share.
-#![allow(dead_code, missing_docs)] // each test file uses a part
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,15 +1,13 @@
 //! RocksDB's info log goes to `tracing`: warnings and errors only, without content.
-#![allow(missing_docs)]
-
-mod encrypted_fs_support;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use coffer_testkit::LogCapture;
 use coffer_testkit::sim::{Fault, FaultKind, OpKind, SimDisk};
-use encrypted_fs_support::*;
 use tracing::Level;
+
+use crate::support::*;
 
 #[test]
 fn warnings_are_told_and_content_is_not() {

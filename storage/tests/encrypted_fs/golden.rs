@@ -3,9 +3,7 @@
 //!
 //! `COFFER_WRITE_GOLDEN=1` recreates it. Use that only after an intentional format change that drops support for the
 //! old one.
-#![allow(missing_docs, unsafe_code)] // an option that only the C API has
-
-mod encrypted_fs_support;
+#![allow(unsafe_code)] // an option that only the C API has
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,9 +12,10 @@ use std::sync::Arc;
 
 use coffer_disk::RealDisk;
 use coffer_storage::encrypted_fs::{check_header, header_key_versions};
-use encrypted_fs_support::*;
 use librocksdb_sys as ffi;
 use rocksdb::AsRawPtr;
+
+use crate::support::*;
 
 fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encrypted_fs_golden")
