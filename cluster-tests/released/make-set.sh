@@ -7,7 +7,7 @@
 #
 # - Member 1 led. Its last acknowledged writes are only in the log, which ends with a write that is not committed.
 # - Member 2 has every acknowledged write, and lacks the write that is not committed.
-# - Member 3 was killed early. The others have purged the entries that member 3 has missed, so it needs a copy.
+# - Member 3 was killed early. The others have purged the entries that member 3 has missed, so member 3 needs a copy.
 #
 # OUT also gets the key service's directory, and the acknowledged documents of each collection.
 # shellcheck disable=SC2016 # The dollar signs in single quotes are MongoDB's operators.
@@ -93,7 +93,7 @@ insert_orders 41 80
 coffer delete shop.orders '{"customer": "c1"}' --many
 coffer run-command shop '{"createIndexes": "orders", "indexes": [{"key": {"total": 1}, "name": "unique", "unique": true}]}'
 insert_for_tenant '{"_id": 2, "made": "without member 3"}'
-# After a drop, members take a checkpoint and purge their logs. They first wait a while for the absent member.
+# After a drop, members take a checkpoint and purge their logs. The members first wait a while for the absent member.
 coffer db drop gone --yes
 for id in 1 2; do wait_until has_reached $id purged_index $first_missed; done
 

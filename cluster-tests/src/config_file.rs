@@ -10,7 +10,7 @@ use crate::settings::Settings;
 /// election, a transfer of leadership and the start of a single member don't wait for this timeout.
 pub(crate) const ELECTION_TIMEOUT: &str = "5s";
 
-/// The election timeout of tests that are about elections. It is fifteen heartbeats, since other members use the machine too.
+/// The election timeout of tests that are about elections: fifteen heartbeats, since other members use the machine too.
 pub(crate) const QUICK_ELECTION_TIMEOUT: &str = "1500ms";
 
 /// Who holds the CMK.

@@ -18,7 +18,7 @@ const SOON: Duration = Duration::from_secs(60);
 const FORMER_LEADER: u64 = 1;
 const LAGGING: u64 = 3;
 
-/// The log of this build has commands, which each member evaluates. A copy can't carry those.
+/// The log of this build has commands, which each member evaluates. A copy can't carry commands.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_an_early_build_of_0_1_0() -> anyhow::Result<()> {
     upgrades("dc668db").await

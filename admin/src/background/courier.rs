@@ -20,7 +20,7 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// Long, because giving up on a receiver that then succeeds doubles a notice.
 const SEND_LIMIT: Duration = Duration::from_secs(60);
 
-/// The pauses between attempts double from one second. They stay short, because a receiver that is back should hear of a
+/// The pauses between attempts double from one second. The pauses stay short, because a receiver that is back should hear of a
 /// revocation soon.
 const PAUSES: ExponentialBuilder =
     ExponentialBuilder::new().with_max_delay(Duration::from_secs(15)).without_max_times();

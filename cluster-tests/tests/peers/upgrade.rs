@@ -1,4 +1,4 @@
-//! Rolling upgrades from the previous release and back, with TLS and under load. `make upgrade` runs them.
+//! Rolling upgrades from the previous release and back, with TLS and under load. `make upgrade` runs these tests.
 
 use std::path::Path;
 use std::sync::Arc;

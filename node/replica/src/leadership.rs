@@ -101,7 +101,7 @@ pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a,
 
 impl Serving {
     /// Gives a client's read the guarantee of [`linearize`] at a lower cost. It relies on the read lease if one is
-    /// configured. Otherwise it asks a majority for their stored votes, and falls back on a round of heartbeats.
+    /// configured. Otherwise the leader asks a majority for their stored votes, and falls back on a round of heartbeats.
     ///
     /// Only client reads use the lease, so that no write and no operation on encryption keys depends on a clock.
     ///

@@ -60,7 +60,7 @@ pub async fn add(
     let PeerAnswer { feature, program_feature, .. } = probe(member, id, &address, &deadline).await?;
     check_version(id, program_feature)?;
     verified.await.map_err(|why| refused(format!("member {id} would get no data: {why}")))?;
-    // Without this, the learner would count as a member of the previous release until it reports its own.
+    // Otherwise the learner would count as a member of the previous release until the learner reports a release.
     serving.log.peer_memory().note_feature(id, feature);
     let node = BasicNode::new(address);
     let response = outcome(&deadline, serving.raft.add_learner(id, node, false)).await?;

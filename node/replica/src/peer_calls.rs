@@ -177,7 +177,7 @@ impl PeerCall {
         within(self.limit, self.stub.await_applied(request)).await.map(drop)
     }
 
-    /// Asks the peer to confirm with a majority that it is the leader.
+    /// Asks the peer to confirm with a majority that the peer is the leader.
     ///
     /// # Errors
     /// The peer did not answer in time, is not the leader, or reaches no majority.

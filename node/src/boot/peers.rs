@@ -104,7 +104,8 @@ impl Peers {
         }
         // As the leader, this member would put the previous release in force, and so end the way back that such a peer holds.
         while !self.incompatible.is_empty() {
-            self.round(&Vec::from_iter(self.incompatible.keys().copied()), "").await?;
+            let peers = Vec::from_iter(self.incompatible.keys().copied());
+            self.round(&peers, "all members must run a supported release").await?;
         }
         Ok(())
     }

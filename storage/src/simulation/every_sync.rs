@@ -1,7 +1,7 @@
 //! Cuts power at every sync of a fixed run, before and after it takes effect.
 //!
 //! The run creates, writes and drops databases, rotates keys and rewrites everything, purges the logs, and sends a
-//! copy to a member that was away. It runs once to count the syncs, and then for each of them.
+//! copy to a member that was away. A first run counts the syncs, and then there is one run for each sync.
 
 use bson::doc;
 use coffer_proto::internal::v1::{Command, command::Action};

@@ -77,7 +77,7 @@ struct Committing<'a> {
     link: DirectLink,
     leader: &'a TestNode,
     tail: &'a [Entry],
-    /// The number of steps before the tail is applied; `None` once it is.
+    /// The number of steps before the tail is applied; `None` afterwards.
     steps_before: Option<usize>,
 }
 

@@ -1,6 +1,6 @@
 //! Decodes input files: gzip, byte order marks, and the encoding that the user names.
 //!
-//! Input without a mark or a named encoding passes through unchanged, so the parser must check that it is UTF-8.
+//! Input without a mark or a named encoding passes through unchanged, so the parser must check that the input is UTF-8.
 
 use std::io::{self, Cursor, Read};
 

@@ -1,4 +1,4 @@
-//! Validates a copy that a leader has sent, and passes it to Raft, which installs it as a snapshot.
+//! Validates a copy that a leader has sent, and has Raft install the copy as a snapshot.
 
 use std::time::Instant;
 

@@ -19,7 +19,7 @@ use tonic::{Status, Streaming};
 use super::install_copy::{check_header, install};
 use crate::serving::Serving;
 
-/// The name of the metric that counts incoming copies. Its label `outcome` is `staged` or `refused`.
+/// The name of the metric that counts incoming copies, by the label `outcome`: `staged` or `refused`.
 pub const SNAPSHOTS_RECEIVED: &str = "coffer_snapshots_received_total";
 
 /// The timeout for the leader's next step. A working leader sends a `Save` step at least every five minutes.

@@ -112,7 +112,7 @@ impl Validator {
     }
 }
 
-/// Parses a validator by the `wanted` rules. If those refuse it, the nearest rules that accept it apply, older ones first.
+/// Parses a validator by the `wanted` rules. If these rules refuse the validator, the nearest rules that accept the validator apply, older ones first.
 fn read_by_nearest(
     validator: &Document,
     wanted: Rules,

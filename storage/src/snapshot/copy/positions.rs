@@ -96,7 +96,7 @@ impl LogExtract {
                 Some(DatabaseId(drop.database_id)).filter(|id| live(*id).is_none())
             }
             Some(Action::ConvertDatabase(conversion)) => Some(DatabaseId(conversion.database_id)),
-            // A command that each member evaluates, as in a log of release 0.1.0, has no section to forward. Its database is
+            // A command that each member evaluates, as in a log of release 0.1.0, has no section to forward. The command's database is
             // therefore sent again. A log has a limited number of such commands, so the copy still ends.
             _ => databases_of(&command).pop(),
         };

@@ -1,7 +1,7 @@
 //! Repairs JSON strings that contain half of a surrogate pair.
 
 /// Replaces each half of a surrogate pair (`\ud83d` alone), which is not a character, by U+FFFD; `None` if there is
-/// none. Programs that cut strings by UTF-16 units write them.
+/// none. Programs that cut strings by UTF-16 units write such halves.
 pub fn without_half_pairs(text: &str) -> Option<String> {
     let mut fixed = String::new();
     let mut kept = 0;

@@ -8,7 +8,7 @@ use super::records::Record;
 /// Most rows above a header, apart from comments.
 const MAX_TITLE_ROWS: usize = 25;
 
-/// Most rows above a header that are neither comments nor labelled. More of them are probably a table of their own.
+/// Most rows above a header that are neither comments nor labelled. More rows are probably a table of their own.
 const MAX_PLAIN_ROWS: usize = 5;
 
 /// The text that the first rows of a table were read from.
