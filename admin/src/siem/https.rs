@@ -2,10 +2,10 @@
 
 use std::io;
 
+use coffer_outgoing::Body;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response};
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
 use serde_json::{Value, json};
 use url::Url;
 
@@ -52,7 +52,7 @@ pub fn without_response_filter(mut url: Url) -> Url {
 }
 
 /// Fails unless the receiver has accepted every event.
-pub async fn check_delivery(format: SiemFormat, response: Response<Incoming>) -> io::Result<()> {
+pub async fn check_delivery(format: SiemFormat, response: Response<Body>) -> io::Result<()> {
     let (head, body) = response.into_parts();
     if !head.status.is_success() {
         return Err(io::Error::other(format!("HTTP status {}", head.status.as_u16())));

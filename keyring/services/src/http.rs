@@ -99,10 +99,7 @@ impl Request {
 
     async fn exchange(&self, network: Network) -> Result<Answer, KmsError> {
         let server = &self.endpoint.server;
-        let request = self.build()?;
-        let stream = network.connect_http(&self.endpoint).await?;
-        let response = coffer_outgoing::exchange(stream, request).await;
-        let (head, mut body) = response.map_err(|error| failed(server, &error))?.into_parts();
+        let (head, mut body) = network.send(&self.endpoint, &self.path, self.build()?).await?.into_parts();
         let transfer = self.transfer.as_ref().filter(|_| head.status.is_success());
         let limit = transfer.map_or(MAX_ANSWER, |transfer| transfer.download_limit);
         let mut bytes = Zeroizing::new(Vec::new());
@@ -120,12 +117,7 @@ impl Request {
     }
 
     fn build(&self) -> Result<http::Request<Vec<u8>>, KmsError> {
-        let mut request = http::Request::builder()
-            .method(&self.method)
-            .uri(&self.path)
-            .header("host", self.endpoint.authority())
-            .header("user-agent", concat!("coffer/", env!("CARGO_PKG_VERSION")))
-            .header("connection", "close");
+        let mut request = http::Request::builder().method(&self.method).header("connection", "close");
         let body = match &self.transfer {
             Some(transfer) => transfer.upload.concat(),
             None => {

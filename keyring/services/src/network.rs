@@ -6,9 +6,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use coffer_keyring::kms::{Cause, KmsError, Server, is_private};
-use coffer_outgoing::{Connector, Error as ConnectError, Guard, is_loopback, is_public};
+use coffer_outgoing::{Body, Connector, Error as ConnectError, Guard, is_loopback, is_public};
 use coffer_tls::{ClientTls, Stream};
+use http::{Request, Response};
 use tokio::time::timeout;
+use url::Url;
+
+const USER_AGENT: &str = concat!("coffer/", env!("CARGO_PKG_VERSION"));
 
 /// How services are reached.
 #[derive(Clone, Copy, Debug)]
@@ -78,9 +82,26 @@ impl Endpoint {
         Self { tls: self.tls.map(|_| tls), ..self }
     }
 
-    /// The value of the header `Host`.
-    pub(crate) fn authority(&self) -> String {
-        self.server.authority(if self.tls.is_some() { 443 } else { 80 })
+    fn url(&self, path: &str) -> Result<Url, KmsError> {
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        Url::parse(&format!("{scheme}://{}{path}", self.server)).map_err(|error| failed(&self.server, &error))
+    }
+
+    /// Classifies a failed connection to this endpoint, and adds advice.
+    fn explain(&self, error: ConnectError) -> KmsError {
+        let server = &self.server;
+        match error {
+            ConnectError::AddressRefused if self.is_foreign => Cause::LoginMisconfigured.error(format!(
+                "members reach {server} in a private network only if their operator adds \"https://{server}\" to \
+                 encryption.vault.servers"
+            )),
+            ConnectError::AddressRefused => {
+                Cause::PublicAddress.error(format!("{server} has no private address, but a private network is required"))
+            }
+            ConnectError::UnsupportedProxy => Cause::LoginMisconfigured.error(error.to_string()),
+            ConnectError::Tls(error) => tls_failed(server, &error.to_string()),
+            ConnectError::Connection(error) => failed(server, &error),
+        }
     }
 }
 
@@ -102,44 +123,35 @@ impl Network {
         timeout(self.timeout, exchange).await.map_err(late)?
     }
 
-    /// Connects for HTTP, through the proxy in the environment if there is one.
-    pub(crate) async fn connect_http(self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, KmsError> {
-        self.open(endpoint, !self.is_private, "http/1.1").await
-    }
-
-    /// Connects without a proxy, for another protocol than HTTP.
-    pub(crate) async fn connect(self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, KmsError> {
-        self.open(endpoint, false, "").await
-    }
-
-    async fn open(
+    /// Sends an HTTP request, through the proxy in the environment if there is one. `path` may have a query.
+    pub(crate) async fn send(
         self,
         endpoint: &Endpoint,
-        uses_proxy: bool,
-        protocol: &str,
-    ) -> Result<Box<dyn Stream>, KmsError> {
+        path: &str,
+        request: Request<Vec<u8>>,
+    ) -> Result<Response<Body>, KmsError> {
+        let url = endpoint.url(path)?;
+        let tls = endpoint.tls.clone().unwrap_or_default();
+        let response = self.connector(endpoint).send(&url, &tls, USER_AGENT, request).await;
+        response.map_err(|error| endpoint.explain(error))
+    }
+
+    /// Connects with TLS and without a proxy, for another protocol than HTTP.
+    pub(crate) async fn connect(self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, KmsError> {
         let server = &endpoint.server;
+        let tls = endpoint.tls.clone().unwrap_or_default();
+        let connected = self.connector(endpoint).connect(server.host(), server.port(), &tls).await;
+        connected.map_err(|error| endpoint.explain(error))
+    }
+
+    fn connector(self, endpoint: &Endpoint) -> Connector<'static> {
         let guard: Option<Guard<'_>> = match (endpoint.is_foreign, self.is_private) {
             (false, false) => None,
             (false, true) => Some(&is_private),
             (true, false) => Some(&is_public),
             (true, true) => Some(&|_: IpAddr| false),
         };
-        let connector = Connector { connect_timeout: self.connect_timeout, uses_proxy, guard };
-        let connected =
-            connector.connect(server.host(), server.port(), endpoint.tls.as_ref(), protocol).await;
-        connected.map_err(|error| match error {
-            ConnectError::AddressRefused if endpoint.is_foreign => Cause::LoginMisconfigured.error(format!(
-                "members reach {server} in a private network only if their operator adds \"https://{server}\" to \
-                 encryption.vault.servers"
-            )),
-            ConnectError::AddressRefused => {
-                Cause::PublicAddress.error(format!("{server} has no private address, but a private network is required"))
-            }
-            ConnectError::UnsupportedProxy => Cause::LoginMisconfigured.error(error.to_string()),
-            ConnectError::Tls(error) => tls_failed(server, &error.to_string()),
-            ConnectError::Connection(error) => failed(server, &error),
-        })
+        Connector { connect_timeout: self.connect_timeout, uses_proxy: !self.is_private, guard }
     }
 }
 
@@ -203,7 +215,7 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         for host in ["127.0.0.1", "localhost"] {
             let endpoint = Endpoint::foreign(Server::parse(host, port).unwrap());
-            let refused = NETWORK.connect_http(&endpoint).await.err().unwrap();
+            let refused = NETWORK.send(&endpoint, "/", Request::default()).await.err().unwrap();
             assert!(refused.message.contains("encryption.vault.servers"), "{refused}");
         }
     }

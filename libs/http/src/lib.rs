@@ -9,14 +9,15 @@
 
 mod address;
 mod connect;
-mod proxy;
 mod request;
 
 use std::io;
 
+pub use reqwest::Body;
+
 pub use self::address::{is_loopback, is_public};
 pub use self::connect::{Connector, Guard};
-pub use self::request::{exchange, host_of};
+pub use self::request::host_of;
 
 /// Why a request got no response.
 #[derive(Debug, thiserror::Error)]

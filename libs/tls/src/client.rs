@@ -47,10 +47,20 @@ impl ClientTls {
         protocol: &str,
     ) -> io::Result<Box<dyn Stream>> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let config = self.load(protocol).await?;
+        Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
+    }
+
+    /// Reads the files into the settings of one connection, for a `protocol` as in [`Self::connect`].
+    ///
+    /// # Errors
+    /// The file that can't be used, and why.
+    #[doc(hidden)]
+    pub async fn load(&self, protocol: &str) -> io::Result<ClientConfig> {
         let files = self.clone();
         let mut config = tokio::task::spawn_blocking(move || files.config()).await??;
         config.alpn_protocols.extend((!protocol.is_empty()).then(|| protocol.into()));
-        Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
+        Ok(config)
     }
 
     fn config(&self) -> io::Result<ClientConfig> {
