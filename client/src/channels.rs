@@ -122,6 +122,8 @@ fn connect(address: &str, options: &ClientOptions, credentials: &Credentials) ->
         .connect_timeout(options.connect_timeout)
         .http2_keep_alive_interval(options.keep_alive)
         .keep_alive_timeout(options.keep_alive)
+        // Late answers to cancelled calls count as errors, and the limit on errors would end the connection's other calls.
+        .http2_max_local_error_reset_streams(None)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .tcp_nodelay(true);

@@ -78,6 +78,8 @@ fn channel_with(tls: Option<ToPeer>, address: &str, ping_timeout: Duration) -> R
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true)
+        // Late answers to cancelled calls count as errors, and the limit on errors would end the connection's other calls.
+        .http2_max_local_error_reset_streams(None)
         .initial_stream_window_size(ANSWERS_WINDOW)
         .initial_connection_window_size(ANSWERS_WINDOW);
     Ok(match tls {

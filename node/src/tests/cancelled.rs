@@ -39,6 +39,8 @@ async fn calls_that_are_given_up_leave_their_connection_and_their_places_to_othe
             }
         });
         let _ = timeout(Duration::from_millis(round), futures::future::join_all(calls)).await;
+        // A member that is not scheduled for several rounds would find so many cancellations at once that it suspects a flood.
+        batches(documents.clone().find(find("absent")).await.unwrap().into_inner()).await.unwrap();
     }
     let rest: usize = batches(going_on).await.unwrap().iter().map(|batch| batch.documents.len()).sum();
     assert_eq!(first + rest, 300);

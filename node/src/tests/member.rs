@@ -171,7 +171,9 @@ impl TestMember {
     }
 
     pub fn channel(&self) -> Channel {
-        Channel::from_shared(format!("http://{}", self.address)).unwrap().connect_lazy()
+        let endpoint = Channel::from_shared(format!("http://{}", self.address)).unwrap();
+        // As in the driver, any number of calls may be cancelled.
+        endpoint.http2_max_local_error_reset_streams(None).connect_lazy()
     }
 }
 
