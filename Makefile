@@ -81,13 +81,29 @@ CRATE ?=
 ONLY ?=
 REPEAT ?=
 PACKAGE := $(if $(CRATE),$(or $(shell sed -n '/^name = /{s/.*"\(.*\)"/\1/p;q}' "$(CRATE)/Cargo.toml" 2>/dev/null),$(CRATE)))
+# Incremental compilation, with its many small units, makes a first build longer. It is on for the tests of an edit.
+ifeq ($(CRATE)$(ONLY),)
+export CARGO_INCREMENTAL ?= 0
+endif
+ifeq ($(CARGO_INCREMENTAL),0)
+export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 4
+endif
 # Beside coffer-test-features, any crate is built with the features of all, so that nothing is compiled twice.
 WITH_ALL_FEATURES := --locked -p coffer-test-features --features $(CHAOS_FEATURES)
 TESTS := --locked --workspace --features $(CHAOS_FEATURES)
 SELECTED := $(if $(PACKAGE),$(WITH_ALL_FEATURES) -p $(PACKAGE),$(TESTS))
 # Only the tests of these crates start the programs in bin/chaos.
 STARTS_PROGRAMS := $(if $(PACKAGE),$(filter $(PACKAGE),coffer-cluster-tests coffer-admin),all)
-NEXTEST = $(CARGO) nextest run $(SELECTED) --tests --no-fail-fast $(if $(REPEAT),--stress-count "$(REPEAT)")
+NEXTEST = $(CARGO) nextest run --no-fail-fast $(if $(REPEAT),--stress-count "$(REPEAT)")
+
+# The quick tier, which `make test` runs without CRATE and ONLY. It is built without the AWS SDK and MongoDB's driver, and has
+# the tests of these crates and those of the program `processes`, unless .config/nextest.toml calls them slow.
+QUICK_CRATES := $(addprefix coffer-,archive codes disk document keyring keys memory node outgoing proto storage tls verdict wire)
+QUICK_BUILD := $(WITH_ALL_FEATURES) --no-default-features --config .config/quick-tier.toml
+QUICK_IN_MEMORY := $(QUICK_BUILD) $(QUICK_CRATES:%=-p %) --tests
+QUICK_PROCESSES := $(QUICK_BUILD) -p coffer-cluster-tests --test processes
+QUICK_TIER := default() & ($(QUICK_CRATES:%=package(%) |) binary_id(coffer-cluster-tests::processes))
+SLOW_TIER := not $(if $(PACKAGE),default(),($(QUICK_TIER)))
 
 # The programs that users run.
 PROGRAMS := -p coffer-node -p coffer-client -p coffer-admin --bins
@@ -103,7 +119,7 @@ PREFIX ?= $(HOME)/.local
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: api audit record-api protos grpc-reference help build chaos clients compare compare-search containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo search-clients test test-slow test-programs verify fix clean env needs-build idle bench bench-programs microbench release install package
+.PHONY: api audit record-api protos grpc-reference help build chaos clients compare compare-search containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo search-clients test test-slow test-programs quick-programs tiers verify fix clean env needs-build idle bench bench-programs microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -239,15 +255,42 @@ test-programs: needs-build
 	$(BUILD) $(SELECTED) --bins --tests
 	@$(if $(STARTS_PROGRAMS),$(MAKE) -s chaos)
 
-test: $(if $(STARTS_PROGRAMS),pymongo) test-programs ## Run all tests in memory and the main ones with real processes: CRATE=storage ONLY='test(name)' REPEAT=1
-	$(NEXTEST) $(if $(ONLY),--ignore-default-filter -E '$(ONLY)')
-ifeq ($(ONLY)$(PACKAGE),)
-	$(CARGO) test $(TESTS) --doc --no-fail-fast
+# `--examples` gives dependencies the features of tests.
+quick-programs: needs-build
+	@scripts/need.sh nextest
+	$(BUILD) $(QUICK_IN_MEMORY)
+	$(BUILD) $(QUICK_PROCESSES)
+	$(BUILD) $(QUICK_BUILD) -p coffer-node -p coffer-client --bins --examples
+	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/quick cofferd coffer
+
+test: ## Test the member, in memory and with real processes; or a part of everything: CRATE=storage ONLY='test(name)' REPEAT=1
+ifeq ($(PACKAGE)$(ONLY),)
+test: pymongo quick-programs
+	$(NEXTEST) $(QUICK_IN_MEMORY)
+	COFFER_BIN_DIR="$(CURDIR)/bin/quick" $(NEXTEST) $(QUICK_PROCESSES)
+else
+test: $(if $(STARTS_PROGRAMS),pymongo) test-programs
+	$(NEXTEST) $(SELECTED) --tests $(if $(ONLY),--ignore-default-filter -E '$(ONLY)')
 endif
 
+RUN_SLOW = "$(COFFER_EMULATOR_PYTHON)" -B $(dir $(EMULATOR_REQUIREMENTS))preload.py \
+	$(NEXTEST) $(SELECTED) --tests --profile slow --ignore-default-filter
+
+# Unit tests run first, because the long ones would keep the processors from members with deadlines.
 test-slow: clients test-programs ## Run all other tests, with emulators, all drivers and a browser: CRATE, ONLY and REPEAT as above
-	"$(COFFER_EMULATOR_PYTHON)" -B $(dir $(EMULATOR_REQUIREMENTS))preload.py \
-		$(NEXTEST) --profile slow --ignore-default-filter -E '$(or $(ONLY),not default())'
+ifeq ($(PACKAGE)$(ONLY),)
+	$(CARGO) test $(TESTS) --doc --no-fail-fast
+	$(NEXTEST) $(TESTS) --tests --ignore-default-filter -E 'kind(lib) & $(SLOW_TIER)'
+	$(RUN_SLOW) -E 'not kind(lib) & $(SLOW_TIER)'
+else
+	$(RUN_SLOW) -E '$(or $(ONLY),$(SLOW_TIER))'
+endif
+
+# A test that needs a feature is missing from the quick tier's build, and so would never run unless it is called slow.
+LIST_TESTS = $(CARGO) nextest list --cargo-quiet --message-format oneline
+tiers: quick-programs test-programs ## Check that every test is in one of the two tiers
+	{ $(LIST_TESTS) $(QUICK_IN_MEMORY); $(LIST_TESTS) $(QUICK_PROCESSES); $(LIST_TESTS) $(TESTS) --tests --ignore-default-filter -E '$(SLOW_TIER)'; } | \
+		sort | diff - <($(LIST_TESTS) $(TESTS) --tests --ignore-default-filter | sort)
 
 # `--examples` gives dependencies the features that clippy has checked them with, so that `doc` doesn't check them again.
 verify: needs-build ## Check format, lints, documentation, the driver's API, the protos, links and licences, without changes

@@ -5,8 +5,6 @@ pub mod changes;
 mod keys;
 mod member;
 mod proxy;
-// `assert_cmd` finds the program only in the crate that builds it.
-#[cfg(feature = "cli")]
 pub mod run;
 mod script;
 

@@ -110,7 +110,9 @@ pub enum AwsKmsConfigError {
     #[error("invalid session name `{0}`: use 2 to 64 letters, digits and _+=,.@-")]
     SessionName(String),
     /// The program was built without the feature `sdk`.
-    #[error("this program was built without the AWS SDK, as `make demo` does: use that of `make build`")]
+    #[error(
+        "this program was built without the AWS SDK, as `make demo` and `make test` do: use that of `make build`"
+    )]
     WithoutSdk,
 }
 

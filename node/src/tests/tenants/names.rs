@@ -4,6 +4,7 @@ mod custom_data;
 mod joining;
 pub(super) mod leaving;
 mod memory;
+#[cfg(feature = "migration-tests")]
 mod split;
 
 use bson::doc;

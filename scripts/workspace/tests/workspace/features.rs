@@ -28,12 +28,21 @@ fn one_crate_is_tested_with_the_features_of_all() {
 }
 
 #[test]
+fn the_quick_tier_shares_its_libraries_with_the_slow_tier() {
+    let selection = ["--package", "coffer-test-features", "--features", "chaos"];
+    let slow = features(&selection);
+    let quick = features(&[&selection[..], &["--no-default-features"]].concat());
+    let different: Vec<_> = quick.difference(&slow).filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(different, ["coffer-aws", "coffer-client", "coffer-node", "coffer-test-features"]);
+}
+
+#[test]
 fn shipped_programs_have_no_features_of_tests() {
     let programs = ["-p", "coffer-node", "-p", "coffer-client", "-p", "coffer-admin", "--edges", "normal"];
     for line in features(&programs) {
         let name = line.split(' ').next().unwrap();
         let enabled = line.rsplit(' ').next().unwrap();
-        let is_for_tests = |feature| ["chaos", "simulation"].contains(&feature);
+        let is_for_tests = |feature| ["chaos", "simulation", "migration-tests"].contains(&feature);
         assert!(name != "coffer-testkit" && !enabled.split(',').any(is_for_tests), "{line}");
     }
 }

@@ -98,8 +98,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Migrate(step) => return Box::pin(migrate::run(&args.global, step)).await,
         #[cfg(not(feature = "cli"))]
         Command::Migrate(_) => {
-            let why =
-                "this program was built without migrations, as `make demo` does: use that of `make build`";
+            let why = "this program was built without migrations, as `make demo` and `make test` do: use that of `make build`";
             return Err(Failure::Usage(why.to_owned()));
         }
         Command::Tenant(Tenant::VerifyReceipt { ref file, ref public_key }) => {
