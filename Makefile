@@ -98,7 +98,7 @@ NEXTEST = $(CARGO) nextest run --no-fail-fast $(if $(REPEAT),--stress-count "$(R
 
 # The quick tier, which `make test` runs without CRATE and ONLY. It is built without the AWS SDK and MongoDB's driver, and has
 # the tests of these crates and those of the program `processes`, unless .config/nextest.toml calls them slow.
-QUICK_CRATES := $(addprefix coffer-,archive codes disk document keyring keys memory node outgoing proto storage tls verdict wire)
+QUICK_CRATES := $(addprefix coffer-,archive codes disk keyring keys memory node outgoing storage tls verdict wire)
 QUICK_BUILD := $(WITH_ALL_FEATURES) --no-default-features --config .config/quick-tier.toml
 QUICK_IN_MEMORY := $(QUICK_BUILD) $(QUICK_CRATES:%=-p %) --tests
 QUICK_PROCESSES := $(QUICK_BUILD) -p coffer-cluster-tests --test processes
