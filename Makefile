@@ -102,7 +102,7 @@ QUICK_CRATES := $(addprefix coffer-,archive codes disk keyring keys memory node 
 QUICK_BUILD := $(WITH_ALL_FEATURES) --no-default-features --config .config/quick-tier.toml
 QUICK_IN_MEMORY := $(QUICK_BUILD) $(QUICK_CRATES:%=-p %) --tests
 QUICK_PROCESSES := $(QUICK_BUILD) -p coffer-cluster-tests --test processes
-QUICK_TIER := default() & ($(QUICK_CRATES:%=package(%) |) binary_id(coffer-cluster-tests::processes))
+QUICK_TIER := default() & ($(foreach crate,$(QUICK_CRATES),package($(crate)) |) binary_id(coffer-cluster-tests::processes))
 SLOW_TIER := not $(if $(PACKAGE),default(),($(QUICK_TIER)))
 
 # The programs that users run.
