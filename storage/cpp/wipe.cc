@@ -1,5 +1,6 @@
 // Wipes memory that held documents, once that is switched on: the unused part of a thread's stack, and the blocks, memtables and
-// buffers that RocksDB frees. The latter takes effect in programs that are linked with --wrap=free, as node/build.rs does.
+// buffers that RocksDB frees. Small freed blocks are always wiped. Freed memory is wiped only in programs that are linked with
+// --wrap=free, as node/build.rs does.
 #include "wipe.h"
 
 #include <alloca.h>
@@ -24,6 +25,10 @@ using ROCKSDB_NAMESPACE::Env;
 using ROCKSDB_NAMESPACE::EnvWrapper;
 
 std::atomic<bool> wipes{false};
+
+// Freed blocks up to this size are always wiped, as in Rust's WipingAllocator. A tenant's record has the managed key, and passes
+// through RocksDB's write batches and table blocks before the member learns from that record that it has tenants.
+constexpr size_t kAlwaysWipedBytes = 64 << 10;
 
 // The part of the stack that the wiping functions need for their own calls.
 constexpr uintptr_t kWorkingBytes = 8 << 10;
@@ -103,9 +108,9 @@ void coffer_wipe_stack() {
 __attribute__((weak)) void __real_free(void* block);
 
 void __wrap_free(void* block) {
-  if (block != nullptr && wipes.load(std::memory_order_relaxed)) {
-    explicit_bzero(block, malloc_usable_size(block));
-  }
+  if (block == nullptr) return;
+  const size_t bytes = malloc_usable_size(block);
+  if (bytes <= kAlwaysWipedBytes || wipes.load(std::memory_order_relaxed)) explicit_bzero(block, bytes);
   __real_free(block);
 }
 

@@ -19,7 +19,7 @@ unsafe extern "C" {
     safe fn coffer_wipe_stack();
 }
 
-/// From now on, RocksDB's freed memory is wiped, and that of a `WipingAllocator` whatever its size.
+/// From now on, the blocks that RocksDB or a `WipingAllocator` frees are wiped whatever their size. Small blocks are always wiped.
 pub fn wipe_freed_memory() {
     IS_ON.store(true, Relaxed);
     coffer_wipe_freed_memory();

@@ -1,6 +1,6 @@
 //! An erased managed key leaves the members' memory. Each test runs in a process of its own, which it can search.
 
-use std::alloc::System;
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
@@ -53,6 +53,27 @@ async fn a_member_is_not_done_while_any_work_holds_the_record_with_the_key() {
     drop(held);
     until_details(&client, "acme", is_erased).await;
     set.stop().await;
+}
+
+/// RocksDB frees its copies of the first tenant's record before the member knows that it has tenants.
+#[test]
+#[expect(unsafe_code, reason = "frees a block as RocksDB does, without Rust's wiping allocator")]
+fn a_small_block_of_the_c_library_is_wiped_before_the_first_tenant() {
+    const BYTES: usize = 4096;
+    const MARKER: u8 = 0xa7;
+    let memory = File::open("/proc/self/mem").unwrap();
+    let layout = Layout::new::<[u8; BYTES]>();
+    // SAFETY: the layout is not empty, and the block is written within its size and freed with its layout.
+    let address = unsafe {
+        let block = System.alloc(layout);
+        assert!(!block.is_null());
+        block.write_bytes(MARKER, BYTES);
+        System.dealloc(std::hint::black_box(block), layout);
+        block.addr()
+    };
+    let mut freed = [0; BYTES];
+    memory.read_exact_at(&mut freed, address as u64).unwrap();
+    assert!(!freed.windows(8).any(|window| window == [MARKER; 8]));
 }
 
 /// Describes each copy of `key` in this process, apart from `key` itself and from the stacks of threads. Only `cofferd` wipes those.
