@@ -62,7 +62,14 @@ pub(crate) fn settings(
                 .text("encryption.cmk_arn", &kms.cmk().to_string())
                 .text("encryption.local_dir", &kms.dir().display().to_string());
         }
-        KeySource::Aws(kms) => settings.merge(&kms.settings()),
+        KeySource::Aws(kms) => {
+            settings.merge(&kms.settings());
+            // One Python process emulates KMS, STS and S3, and takes seconds to answer while the processors are busy.
+            settings
+                .text("encryption.connect_timeout", "10s")
+                .text("encryption.attempt_timeout", "10s")
+                .text("encryption.total_timeout", "20s");
+        }
         KeySource::None => {
             settings.raw("encryption.enabled", false);
             return settings;
