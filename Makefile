@@ -276,12 +276,14 @@ endif
 RUN_SLOW = "$(COFFER_EMULATOR_PYTHON)" -B $(dir $(EMULATOR_REQUIREMENTS))preload.py \
 	$(NEXTEST) $(SELECTED) --tests --profile slow --ignore-default-filter
 
-# Unit tests run apart, because the long ones would keep the processors from members with deadlines.
+# Unit tests run apart, because the long ones would keep the processors from members with deadlines. A failure hides no later part.
 test-slow: clients test-programs ## Run all other tests, with emulators, all drivers and a browser: CRATE, ONLY and REPEAT as above
 ifeq ($(PACKAGE)$(ONLY),)
-	$(RUN_SLOW) -E 'not kind(lib) & $(SLOW_TIER)'
-	$(NEXTEST) $(TESTS) --tests --ignore-default-filter -E 'kind(lib) & $(SLOW_TIER)'
-	$(CARGO) test $(TESTS) --doc --no-fail-fast
+	status=0; \
+	$(RUN_SLOW) -E 'not kind(lib) & $(SLOW_TIER)' || status=1; \
+	$(NEXTEST) $(TESTS) --tests --ignore-default-filter -E 'kind(lib) & $(SLOW_TIER)' || status=1; \
+	$(CARGO) test $(TESTS) --doc --no-fail-fast || status=1; \
+	exit $$status
 else
 	$(RUN_SLOW) -E '$(or $(ONLY),$(SLOW_TIER))'
 endif
