@@ -42,11 +42,11 @@ pub struct Commit {
 }
 
 impl Commit {
-    /// Proposes the commit. `sequencers` are those of the commit's databases, in order, and [not blocked](Sequencer::is_blocked).
-    /// Blocks.
+    /// Proposes the transaction's writes as one log entry, and blocks the thread meanwhile. `sequencers` has the sequencer of each
+    /// database of the transaction, in the order of the databases' ids. No sequencer may be [blocked](Sequencer::is_blocked).
     ///
     /// # Errors
-    /// `WriteConflict`, or it is too large; otherwise as [`Sequencer::sequence`].
+    /// `WriteConflict`, or the transaction is too large; otherwise as [`Sequencer::sequence`].
     pub fn sequence(
         &self,
         manager: &TransactionManager,
