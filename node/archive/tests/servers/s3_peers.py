@@ -9,6 +9,7 @@ from typing import Any
 
 import boto3
 import botocore.config
+from botocore.exceptions import ClientError
 
 from store import BUCKET, PREFIX, Store
 
@@ -31,6 +32,10 @@ class Peer(Store):
 
     def read(self, key: str, **version: Any) -> bytes:
         return self.s3.get_object(Bucket=BUCKET, Key=key, **version)["Body"].read()
+
+    def is_missing(self, error: Exception) -> bool:
+        code = error.response["Error"]["Code"] if isinstance(error, ClientError) else None
+        return code in ("NoSuchKey", "NoSuchVersion")
 
     def keys_with(self, part: str) -> list[str]:
         listed = self.s3.list_objects_v2(Bucket=BUCKET).get("Contents", [])

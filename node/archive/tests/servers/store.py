@@ -3,12 +3,15 @@
 import shutil
 import subprocess
 import threading
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 
 BUCKET = "backups"
 # The path of the store in its bucket. Each service has its own way to get these characters wrong.
 PREFIX = "a set+1&é%/"
+MAX_LISTINGS = 10
 
 
 class Store:
@@ -41,14 +44,29 @@ class Store:
         """The key and the bytes of every version and snapshot. Older versions of a key come first."""
         raise NotImplementedError
 
+    def is_missing(self, error: Exception) -> bool:
+        """Whether a read has failed because the object doesn't exist."""
+        is_not_found = isinstance(error, HTTPError) and error.code == HTTPStatus.NOT_FOUND
+        return is_not_found or isinstance(error, FileNotFoundError)
+
+    def recoverable_now(self) -> list[tuple[str, bytes]]:
+        """Like `recoverable`, but lists the store again if a member has deleted a listed object."""
+        for _ in range(MAX_LISTINGS - 1):
+            try:
+                return self.recoverable()
+            except Exception as error:
+                if not self.is_missing(error):
+                    raise
+        return self.recoverable()
+
     def count(self, part: str) -> int:
         """How many versions and snapshots the owner could recover."""
-        return sum(part in key for key, _ in self.recoverable())
+        return sum(part in key for key, _ in self.recoverable_now())
 
     def export(self, target: str) -> None:
         """Makes `target` a store with the oldest recoverable version of every object."""
         shutil.rmtree(target, ignore_errors=True)
-        for key, data in reversed(self.recoverable()):
+        for key, data in reversed(self.recoverable_now()):
             path = Path(target, key.removeprefix(PREFIX))
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(data)
