@@ -335,7 +335,7 @@ async fn lost_leaders_break_no_invariant() -> anyhow::Result<()> {
     let mut cluster = ClusterBuilder::new("chaos-lost-leaders").quick_elections().start().await?;
     // Shorter than an election, so that calls end without an answer.
     let deadline = Duration::from_millis(600);
-    let mut running = start_all(&cluster, &mut rng, deadline, Duration::from_millis(100)).await?;
+    let running = start_all(&cluster, &mut rng, deadline, Duration::from_millis(100)).await?;
     progress(&running, 30).await?;
     for freeze in [true, false] {
         let leader = cluster.leader().await?;
@@ -354,8 +354,6 @@ async fn lost_leaders_break_no_invariant() -> anyhow::Result<()> {
         cluster.wait_serving(Duration::from_secs(20)).await?;
         progress(&running, 30).await?;
     }
-    // The final reads have short timeouts too, which they would miss under the load of the other workloads.
-    try_join_all(running.iter_mut().map(Clients::stop)).await?;
     let mut unknown = 0;
     for mut clients in running {
         let history = clients.finish().await?;

@@ -15,8 +15,8 @@ use super::{MemberClients, Members, Workload, WorkloadContext};
 use crate::clocks::ClockEpoch;
 use crate::history::{History, Recorder};
 
-/// The timeout of a call that sets a workload up. That of its steps may be meant to expire.
-const SETUP: Duration = Duration::from_secs(30);
+/// The timeout of a call that sets a workload up, or makes a final read. The timeout of a workload's steps may be meant to expire.
+const PATIENT: Duration = Duration::from_secs(30);
 
 /// How long to wait for a client after it was told to stop: several call timeouts.
 const STOP: Duration = Duration::from_secs(60);
@@ -72,9 +72,6 @@ pub struct Clients {
     stop: Arc<AtomicBool>,
     steps: Arc<AtomicU64>,
     tasks: JoinSet<()>,
-    /// The driver of the first client, which has followed all membership changes: by the end, all initial members may
-    /// have been replaced.
-    driver: Option<Client>,
 }
 
 impl Clients {
@@ -88,8 +85,8 @@ impl Clients {
         let steps = Arc::new(AtomicU64::new(0));
         let tasks = JoinSet::new();
         let clients = options.clients;
-        let mut all = Self { workload, options, recorder, stop, steps, tasks, driver: None };
-        let context = all.context(ClientOptions { deadline: SETUP, ..all.options.driver.clone() })?;
+        let mut all = Self { workload, options, recorder, stop, steps, tasks };
+        let context = all.patient_context()?;
         let name = all.workload.name();
         all.workload.setup(&context).await.with_context(|| format!("setting the workload {name} up"))?;
         for number in 0..clients {
@@ -103,7 +100,6 @@ impl Clients {
         rng.set_stream(number as u64);
         let driver = self.workload.client_options(self.options.driver.clone(), &mut rng);
         let context = self.context(driver)?;
-        self.driver.get_or_insert_with(|| context.client.clone());
         let workload = self.workload.clone();
         let recorder = self.recorder.clone();
         let stop = self.stop.clone();
@@ -118,6 +114,11 @@ impl Clients {
             }
         });
         Ok(())
+    }
+
+    /// New drivers for the present members, whose calls are not cut short.
+    fn patient_context(&self) -> anyhow::Result<WorkloadContext> {
+        self.context(ClientOptions { deadline: PATIENT, ..self.options.driver.clone() })
     }
 
     fn context(&self, driver: ClientOptions) -> anyhow::Result<WorkloadContext> {
@@ -181,10 +182,7 @@ impl Clients {
     /// If the final reads time out: losses could be missed.
     pub async fn finish(&mut self) -> anyhow::Result<History> {
         self.stop().await?;
-        let mut context = self.context(self.options.driver.clone())?;
-        if let Some(driver) = &self.driver {
-            context.client = driver.clone();
-        }
+        let context = self.patient_context()?;
         let mut process = self.recorder.process();
         let limit = self.options.finish;
         let name = self.workload.name();
