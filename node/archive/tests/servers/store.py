@@ -11,6 +11,7 @@ from urllib.error import HTTPError
 BUCKET = "backups"
 # The path of the store in its bucket. Each service has its own way to get these characters wrong.
 PREFIX = "a set+1&é%/"
+# How often the store is listed again because a member has deleted a listed object.
 MAX_LISTINGS = 10
 
 

@@ -55,7 +55,8 @@ async fn a_member_is_not_done_while_any_work_holds_the_record_with_the_key() {
     set.stop().await;
 }
 
-/// RocksDB frees its copies of the first tenant's record before the member knows that it has tenants.
+/// RocksDB frees copies of the first tenant's record before the member has switched on the wiping for tenants. This test needs a process of
+/// its own, as nextest gives each test, because any tenant switches that wiping on.
 #[test]
 #[expect(unsafe_code, reason = "frees a block as RocksDB does, without Rust's wiping allocator")]
 fn a_small_block_of_the_c_library_is_wiped_before_the_first_tenant() {
