@@ -124,7 +124,7 @@ pub fn open(store: &BackupStore, aws: AwsKmsConfig, logins: Options, runtime: &H
         Location::Directory(_) if has_s3_options || lock != ObjectLock::None => {
             return Err(invalid("a directory has no endpoint, Region, profile, role or lock"));
         }
-        Location::Directory(path) => return Ok(Store::new(Arc::new(Directory(path)))),
+        Location::Directory(path) => return Ok(Store::new(Arc::new(Directory::new(path)))),
         Location::S3(name, path) => (open_s3(name, store, aws)?, path),
         Location::Google(..) | Location::Azure(..) if has_s3_options => {
             return Err(invalid(

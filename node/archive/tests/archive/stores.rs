@@ -69,7 +69,7 @@ fn a_full_store_says_so_and_keeps_what_it_has() {
 #[test]
 fn a_directory_never_replaces_an_object() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::new(Arc::new(Directory(folder.path().to_owned())));
+    let store = Store::new(Arc::new(Directory::new(folder.path().to_owned())));
     store.mark().unwrap();
     for _ in 0..2 {
         store.put("a/b", Bytes::from_static(b"one"), None).unwrap();
@@ -83,7 +83,7 @@ fn a_directory_never_replaces_an_object() {
 #[test]
 fn a_share_that_is_not_mounted_is_not_an_empty_store() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::new(Arc::new(Directory(folder.path().to_owned())));
+    let store = Store::new(Arc::new(Directory::new(folder.path().to_owned())));
     for result in [store.put("a", Bytes::new(), None), store.get("a").map(drop), store.list("").map(drop)] {
         assert!(result.unwrap_err().to_string().contains("mounted"));
     }

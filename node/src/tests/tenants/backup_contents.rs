@@ -314,7 +314,7 @@ impl BackupContents {
 
 /// The store of backups in a directory.
 pub fn open_store(directory: &Path) -> Store {
-    Store::new(Arc::new(Directory(directory.into())))
+    Store::new(Arc::new(Directory::new(directory.into())))
 }
 
 /// `None` if the key is destroyed or out of reach.
