@@ -92,6 +92,7 @@ async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_har
 
     let shown = follow(&cluster, show).await?.succeeded()?.stdout;
     ensure!(shown.contains("member 1 in") && shown.contains("the backups: log index"), "{shown}");
+    ensure!(shown.contains(&format!(", in {store}")), "{shown}");
     let done = follow(&cluster, make_new_set).await?.succeeded()?.stdout;
     ensure!(done.contains("ids from 4 on") && !done.contains("took 0 entries"), "{done}");
     let lost = [2, 3].map(|id| cluster.member(id).config());
@@ -167,6 +168,10 @@ async fn a_second_recovery_leaves_out_the_backups_that_the_first_has_left_behind
     ensure!(done.contains("ids from 5 on"), "only the backups know of member 4: {done}");
 
     cluster.member(1).cofferd(&["recover", "--make-new-set", "--without-backups"]).await?.succeeded()?;
+    // An interruption just before the end of a recovery leaves this file.
+    std::fs::write(cluster.member(1).data_dir().join("RECOVERING"), "1")?;
+    let refusal = cluster.member_mut(1).start_refused(FOREIGN, SOON).await?;
+    ensure!(refusal.contains("run `cofferd recover --make-new-set` again"), "{refusal}");
     let done = cluster.member(1).cofferd(&["recover", "--make-new-set"]).await?.succeeded()?.stdout;
     ensure!(done.contains("took 0 entries") && done.contains("another history"), "{done}");
     cluster.member_mut(1).start()?;

@@ -168,6 +168,11 @@ impl Catalog {
         self.unread.iter().find(|unread| unread.chain == id).map(|unread| &unread.error)
     }
 
+    /// Why a chain can't be read whose log has the entry `index` or a later one; `None` if there is no such chain.
+    pub fn why_log_is_unread(&self, index: u64) -> Option<&ArchiveError> {
+        self.unread.iter().find(|unread| unread.log_end > index).map(|unread| &unread.error)
+    }
+
     /// Gives the stores of all chains another policy for retries.
     pub fn set_retries(&mut self, retries: &Retries) {
         for chain in &mut self.chains {

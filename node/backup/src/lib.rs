@@ -51,7 +51,7 @@ pub use leader::lead;
 pub use leader::{BACKUP_LAG, BACKUP_TIME};
 pub use replay::{Replayed, replay};
 pub use scratch::{Scratch, ScratchHost};
-pub use shipped_log::ShippedLog;
+pub use shipped_log::{NamedBackups, ShippedEnd, ShippedLog};
 pub use worker::hold_log;
 
 /// Starts the background jobs for backups that every serving member has.

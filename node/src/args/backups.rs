@@ -49,12 +49,20 @@ impl TargetArgs {
     }
 }
 
-/// How a store and its keys are reached.
+/// The backups of one replica set in a store.
 #[derive(Debug, Args)]
 pub struct SourceArgs {
     /// The id of the backed-up replica set, if the store has several.
     #[arg(long, value_name = "ID")]
     pub cluster: Option<String>,
+    /// How the store and its keys are reached.
+    #[command(flatten)]
+    pub access: StoreAccessArgs,
+}
+
+/// How a store and its keys are reached.
+#[derive(Debug, Args)]
+pub struct StoreAccessArgs {
     /// A customer key whose backups are accepted, besides the configured one; may be given many times. For a
     /// multi-Region key, the ARN of the replica to use.
     #[arg(long, value_name = "ARN")]

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::{Args as ClapArgs, Parser, Subcommand};
 use clap_complete::Shell;
 
-pub use backups::{BackupCommand, RestoreArgs, SourceArgs, StoreArgs, TargetArgs};
+pub use backups::{BackupCommand, RestoreArgs, SourceArgs, StoreAccessArgs, StoreArgs, TargetArgs};
 
 /// One member of a Coffer replica set.
 #[derive(Debug, Parser)]
@@ -70,7 +70,7 @@ pub enum Command {
     /// Restores a backup into the empty data directory of a member of a new replica set.
     Restore(Box<RestoreArgs>),
     /// Shows how far a stopped member's data is, and makes that member the only one of its replica set if the others are lost.
-    Recover(RecoverArgs),
+    Recover(Box<RecoverArgs>),
     /// Lists, reads, verifies or expires the backups in a store, without a replica set.
     #[command(subcommand)]
     Backup(Box<BackupCommand>),
@@ -101,6 +101,13 @@ pub struct RecoverArgs {
     /// Ignores the backups, whose log is otherwise used if it is further than the survivor's.
     #[arg(long)]
     pub without_backups: bool,
+    /// A store of backups that the survivor doesn't know, or can't reach as it remembers: s3://BUCKET/PATH, gs://BUCKET/PATH,
+    /// `https://ACCOUNT.blob.core.windows.net/CONTAINER/PATH`, or a directory.
+    #[arg(long, value_name = "URL", conflicts_with = "without_backups")]
+    pub from: Option<String>,
+    /// How that store and the keys of later backups are reached.
+    #[command(flatten)]
+    pub access: StoreAccessArgs,
 }
 
 /// The parameters of a new replica set.

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! RESTORING        exists while `cofferd restore` writes
+//! RECOVERING       exists while `cofferd recover` writes; has a log index as text
 //! restored.json    {"format":1,"origin":TEXT,"log_index":N,"store":{"url":URL,…}}; nothing secret in it
 //! ```
 //!
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use super::BootError;
 
 const RESTORING: &str = "RESTORING";
+const RECOVERING: &str = "RECOVERING";
 const RESTORED: &str = "restored.json";
 
 /// The names that a directory may contain and still count as empty for a restore.
@@ -59,7 +61,7 @@ struct SourceStore {
     role_arn: String,
 }
 
-/// Reads and writes the files `RESTORING` and `restored.json` in the data directory with this path.
+/// Reads and writes the files `RESTORING`, `RECOVERING` and `restored.json` in the data directory with this path.
 pub(crate) struct Origin(PathBuf);
 
 impl Origin {
@@ -113,14 +115,58 @@ impl Origin {
             .map_err(|error| self.io("be written", error))
     }
 
-    /// Reads `restored.json`. Returns an empty origin if the directory was not restored.
+    /// Creates the marker `RECOVERING`, which keeps a member from starting on a log that is recovered in part.
+    ///
+    /// The marker stores `first_unfinished_cleanup`, because the recovery replaces the state that this log index was derived from. Returns
+    /// the stored index, which after an interruption is that of the first attempt.
     ///
     /// # Errors
-    /// A restore into the directory was interrupted, or the file is invalid or can't be read.
-    pub(crate) fn read(&self) -> Result<Restored, BootError> {
+    /// The disk fails.
+    pub(crate) fn begin_recovery(&self, first_unfinished_cleanup: u64) -> Result<u64, BootError> {
+        let disk = machine_disk();
+        let path = self.0.join(RECOVERING);
+        let stored = disk.read(&path, MAX_LEN).map_err(|error| self.io("be read", error))?;
+        // A torn marker yields a lower index, which only repeats more cleanups.
+        let index =
+            stored.map_or(first_unfinished_cleanup, |text| serde_json::from_slice(&text).unwrap_or(0));
+        let marked =
+            disk.write_synced(&path, index.to_string().as_bytes()).and_then(|()| disk.sync_dir(&self.0));
+        marked.map(|()| index).map_err(|error| self.io("be written", error))
+    }
+
+    /// Removes the marker `RECOVERING`. All changes of the recovery must be durable.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(crate) fn end_recovery(&self) -> Result<(), BootError> {
+        let disk = machine_disk();
+        let removed = disk.remove(&self.0.join(RECOVERING)).and_then(|()| disk.sync_dir(&self.0));
+        removed.map_err(|error| self.io("be written", error))
+    }
+
+    /// Checks that the directory is not the partial result of a restore.
+    ///
+    /// # Errors
+    /// A restore into the directory was interrupted.
+    pub(crate) fn check_restore_has_ended(&self) -> Result<(), BootError> {
         if self.0.join(RESTORING).exists() {
             return Err(BootError::Restore(format!(
                 "the restore into {} was interrupted: run it again",
+                self.0.display()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Reads `restored.json`. Returns an empty origin if the directory was not restored.
+    ///
+    /// # Errors
+    /// A restore or a recovery of the directory was interrupted, or the file is invalid or can't be read.
+    pub(crate) fn read(&self) -> Result<Restored, BootError> {
+        self.check_restore_has_ended()?;
+        if self.0.join(RECOVERING).exists() {
+            return Err(BootError::Restore(format!(
+                "the recovery of {} was interrupted: run `cofferd recover --make-new-set` again",
                 self.0.display()
             )));
         }
@@ -181,5 +227,26 @@ impl Restored {
             member.enter(MemberState::Recovering, reason);
             tokio::time::sleep(PAUSE).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_recovery_blocks_the_start_and_keeps_the_index_of_its_first_attempt() {
+        let directory = tempfile::tempdir().unwrap();
+        let origin = Origin::new(directory.path());
+        assert_eq!(origin.begin_recovery(40).unwrap(), 40);
+        let refusal = origin.read().map(drop).unwrap_err().to_string();
+        assert!(refusal.contains("run `cofferd recover --make-new-set` again"), "{refusal}");
+        origin.check_restore_has_ended().unwrap();
+        assert_eq!(origin.begin_recovery(90).unwrap(), 40);
+
+        fs::write(directory.path().join(RECOVERING), [0, 0]).unwrap();
+        assert_eq!(origin.begin_recovery(90).unwrap(), 0);
+        origin.end_recovery().unwrap();
+        origin.read().unwrap();
     }
 }

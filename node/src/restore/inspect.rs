@@ -34,7 +34,7 @@ pub(super) fn run(command: &BackupCommand) -> Result<(), RestoreError> {
         }
         _ => read_source(&store.url, &store.source, &encryption)?,
     };
-    let cmks = || cmks(&store.source, &encryption);
+    let cmks = || cmks(&store.source.access, &encryption);
     let mut out = BufWriter::new(io::stdout().lock());
     let done = match command {
         BackupCommand::Ls { .. } => writeln!(out, "replica set {cluster}")

@@ -12,7 +12,7 @@ use coffer_proto::v1::BackupStore;
 use tokio::runtime::Handle;
 
 use super::RestoreError;
-use crate::args::SourceArgs;
+use crate::args::{SourceArgs, StoreAccessArgs};
 use crate::boot::BootError;
 
 /// Names this program's session in AWS's audit trail; members have higher ids.
@@ -31,7 +31,7 @@ impl Source {
         args: &SourceArgs,
         encryption: &EncryptionSection,
     ) -> Result<Self, RestoreError> {
-        let location = locate(url, args, encryption)?;
+        let location = locate(url, &args.access, encryption)?;
         let store =
             store::open(&location, encryption.aws(NO_MEMBER), encryption.services(), &Handle::current())?;
         // If the store fails, the next call says so.
@@ -73,7 +73,11 @@ impl Source {
 }
 
 /// The store that the arguments name, in the form that `coffer backup set` gives it.
-fn locate(url: &str, args: &SourceArgs, encryption: &EncryptionSection) -> Result<BackupStore, RestoreError> {
+pub(super) fn locate(
+    url: &str,
+    args: &StoreAccessArgs,
+    encryption: &EncryptionSection,
+) -> Result<BackupStore, RestoreError> {
     let is_s3 = url.trim().get(..5).is_some_and(|scheme| scheme.eq_ignore_ascii_case("s3://"));
     let home = || encryption.aws_home().map(String::from).filter(|_| is_s3);
     let location = BackupStore {
@@ -117,12 +121,17 @@ pub(super) fn replicas(encryption: &EncryptionSection) -> Vec<KeyName> {
         .collect()
 }
 
-/// The keys in the arguments, then the configured one.
-pub(super) fn cmks(args: &SourceArgs, encryption: &EncryptionSection) -> Result<Cmks, RestoreError> {
+/// The keys of `--cmk`.
+pub(super) fn named_cmks(args: &StoreAccessArgs) -> Result<Vec<KeyName>, RestoreError> {
     let named = args.cmk.iter().map(|arn| {
         KeyName::parse(arn.trim()).map_err(|error| RestoreError::Usage(format!("--cmk: {error}")))
     });
-    let accepted: Vec<_> = named.chain(replicas(encryption).into_iter().map(Ok)).collect::<Result<_, _>>()?;
+    named.collect()
+}
+
+/// The keys in the arguments, then the configured one.
+pub(super) fn cmks(args: &StoreAccessArgs, encryption: &EncryptionSection) -> Result<Cmks, RestoreError> {
+    let accepted = [named_cmks(args)?, replicas(encryption)].concat();
     Ok(Cmks {
         kms: kms(encryption)?,
         runtime: Handle::current(),

@@ -43,7 +43,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
         )));
     }
     let plan = catalog.plan(args.target.target())?;
-    let cmks = source::cmks(&args.source, &config.encryption)?;
+    let cmks = source::cmks(&args.source.access, &config.encryption)?;
     let chain = plan.chain.open(&cmks)?;
     plan.chain.check_not_archived(&Manifest::read(&chain, plan.backup.id)?.databases, &plan.segments)?;
     let data_dir = DataDir::open(&config.storage.data_dir)?;

@@ -181,3 +181,21 @@ async fn a_single_member_reports_the_damage_and_serves_its_other_databases() {
     assert_eq!(count(&set.client(), "other").await.unwrap(), 1);
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_that_fails_on_a_damaged_database_shuts_no_healthy_member_out() {
+    let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
+    set.members.clear();
+    delete(&table(&set, 1, shop).with_file_name("CURRENT"));
+    assert_eq!(set.try_recovery(1, &["--without-backups"]), Exit::Storage);
+
+    for id in [2, 3, 1] {
+        set.launch(id).await;
+    }
+    for member in &set.members {
+        member.until_serving().await;
+        assert_eq!(member.serving().log.founding().recoveries, 0);
+    }
+    check_whole(&set, 1, DOCUMENTS).await;
+    set.stop().await;
+}

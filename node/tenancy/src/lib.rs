@@ -31,7 +31,7 @@ use coffer_replica::jobs::{Job, Jobs, Next};
 use coffer_replica::{ServiceError, Serving};
 use coffer_storage::TenantRecords;
 
-pub use crate::cleanup::{PastTenant, inherit_cleanup};
+pub use crate::cleanup::{PastTenant, first_unfinished_cleanup, inherit_cleanup, reopen_cleanup};
 pub use crate::confirm_time::confirm_time;
 pub use crate::describe::{describe, details};
 pub use crate::erasure::{cancel_erasure, erase};

@@ -23,7 +23,7 @@ use prost::Message;
 pub use self::kept_copies::recoverable_until_ms;
 use self::view::MAX_PLACES;
 pub(crate) use self::view::store_place_id;
-pub use self::view::{Facts, Ledger, has_backups, is_in_use, is_replica, stable_hash};
+pub use self::view::{Facts, Ledger, has_backups, is_in_use, is_replica, member_place_id, stable_hash};
 use crate::backups::{Backups, RestoreOrigin};
 use crate::error::{Result, blocking, refuse};
 use crate::record::{self, RAFT_LIMIT};

@@ -142,7 +142,7 @@ impl Ledger {
 
     /// The id that the place of this replica set's member `member_id` has.
     pub fn member_place_id(&self, member_id: u64) -> String {
-        member_place(&self.replica_set, member_id).id
+        member_place_id(&self.replica_set, member_id)
     }
 
     /// Whether `place` belongs to a predecessor: a replica set from whose backups this replica set descends.
@@ -268,6 +268,11 @@ pub fn stable_hash(bytes: impl IntoIterator<Item = u8>) -> u64 {
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
 }
 
+/// The id of the place of the member `member_id` of `replica_set`.
+pub fn member_place_id(replica_set: &str, member_id: u64) -> String {
+    format!("{replica_set}/member/{member_id}")
+}
+
 /// The id of the place with the backups of `replica_set` at `location`. Tenants see the id in receipts, so the id must not show the URL.
 pub(crate) fn store_place_id(replica_set: &str, location: &BackupStore) -> String {
     let hash = stable_hash(location.url.bytes().chain([0]).chain(location.endpoint.bytes()));
@@ -296,7 +301,7 @@ pub(super) fn new_place(id: String, kind: KeyPlaceKind, replica_set: &str) -> Pl
 }
 
 fn member_place(replica_set: &str, member_id: u64) -> PlaceRecord {
-    let id = format!("{replica_set}/member/{member_id}");
+    let id = member_place_id(replica_set, member_id);
     PlaceRecord { member_id, ..new_place(id, KeyPlaceKind::Member, replica_set) }
 }
 

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_archive::time_text;
-use coffer_keyring::Keyring;
+use coffer_keyring::keystore::is_encrypted;
+use coffer_keyring::{ClusterId, Keyring, MemberId, SealedKeystore};
 use coffer_keys::cmk::KeyAccess;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::{Keys, audit};
 use coffer_replica::{Member, MemberIdentity, MemberState, has_cluster};
 use coffer_storage::raft::{LogId, Payload};
-use coffer_storage::{LogStore, StorageOptions};
+use coffer_storage::{Engine, LogStore, StorageOptions};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
@@ -58,7 +59,8 @@ impl Directory {
         let member_id = identity_file.member()?.ok_or_else(no_data)?;
         identity_file.check(&cluster_id, member_id)?;
         let lock = DataDir::open(path)?;
-        Origin::new(path).read()?;
+        Origin::new(path).check_restore_has_ended()?;
+        check_configured_key(config, &cluster_id, member_id)?;
 
         let access = KeyAccess::new(&config.encryption, member_id).map_err(BootError::from)?;
         access.open_files(&config.storage.keyring_dir(), config.health.key_store());
@@ -87,6 +89,17 @@ impl Directory {
 
     pub(super) fn member_id(&self) -> u64 {
         self.keys.member.identity().member_id.0
+    }
+
+    /// Opens the databases with all committed entries applied, runs `work`, and closes the databases. Blocks.
+    pub(super) fn with_databases<T>(
+        &self,
+        work: impl FnOnce(&Engine) -> Result<T, RestoreError>,
+    ) -> Result<T, RestoreError> {
+        let engine = Engine::recover(&self.options, &self.keyring, &self.log)?;
+        let result = work(&engine);
+        engine.databases().close();
+        result
     }
 
     /// Every membership in the log, as the addresses of its members by id, by the index of its entry. Blocks.
@@ -136,6 +149,26 @@ impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "term {}, log index {}", *self.last.leader_id, self.last.index)?;
         self.time_ms.map_or(Ok(()), |time_ms| write!(f, ", last write at {}", time_text(time_ms)))
+    }
+}
+
+/// Refuses a keystore under another customer key than the configured one. A start would ask the other members about that key, but a survivor
+/// has none left.
+fn check_configured_key(config: &Config, cluster: &ClusterId, member: MemberId) -> Result<(), RestoreError> {
+    let path = config.storage.keystore();
+    if is_encrypted(&path).map_err(BootError::from)? != Some(true) {
+        return Ok(());
+    }
+    match SealedKeystore::open(&path, cluster, member).map_err(BootError::from)? {
+        Some(sealed) if sealed.confirm(config.encryption.cmk().as_slice()).is_err() => {
+            Err(RestoreError::Usage(format!(
+                "{} is under the customer key {}, which is not the configured key. If that key is yours, set encryption.cmk_arn to it, \
+                 even if the replica set has changed its key since",
+                config.storage.data_dir.display(),
+                sealed.wrap_info().cmk
+            )))
+        }
+        _ => Ok(()),
     }
 }
 

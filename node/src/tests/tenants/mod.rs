@@ -10,6 +10,7 @@ mod model;
 mod names;
 mod operator;
 mod places;
+mod recoveries;
 mod restore;
 mod successors;
 

@@ -21,26 +21,26 @@ use crate::tests::until;
 const WEEK_SECONDS: u64 = 7 * 24 * 60 * 60;
 
 /// Creates a tenant with one document, which every running member has.
-async fn sign_up(set: &ReplicaSet, client: &Client, tenant: &str) -> Traces {
+pub(super) async fn sign_up(set: &ReplicaSet, client: &Client, tenant: &str) -> Traces {
     insert(client, &format!("{tenant}_shop"), vec![doc! { "text": marker(tenant) }]).await;
     set.applied_everywhere(ship_log(client).await).await;
     Traces::of(set, tenant)
 }
 
 /// A replica set with backups in `store`, and with the tenant `acme`.
-async fn start_with_tenant() -> (ReplicaSet, Client, Traces) {
+pub(super) async fn start_with_tenant() -> (ReplicaSet, Client, Traces) {
     let (set, client) = start_with_backups().await;
     set_rule(&client).await;
     let traces = sign_up(&set, &client, "acme").await;
     (set, client, traces)
 }
 
-async fn erase(client: &Client, tenant: &str, wait_seconds: u64) {
+pub(super) async fn erase(client: &Client, tenant: &str, wait_seconds: u64) {
     eventually(async || client.tenants().erase(tenant, Some(wait_seconds)).await).await;
 }
 
 /// Adds `databases` to the patterns of `acme`, and waits until their conversion has begun.
-async fn convert(set: &ReplicaSet, client: &Client, databases: &[&str]) {
+pub(super) async fn convert(set: &ReplicaSet, client: &Client, databases: &[&str]) {
     let database_patterns = ["acme_*"].iter().chain(databases).map(ToString::to_string).collect();
     let change = message!(ChangeTenantRequest { name: "acme".to_owned(), database_patterns });
     eventually(async || client.tenants().change(change.clone()).await).await;
@@ -51,7 +51,7 @@ async fn convert(set: &ReplicaSet, client: &Client, databases: &[&str]) {
     .await;
 }
 
-async fn findings(set: &ReplicaSet, place: &Place, traces: &Traces) -> BTreeSet<Finding> {
+pub(super) async fn findings(set: &ReplicaSet, place: &Place, traces: &Traces) -> BTreeSet<Finding> {
     Contents::read(set, place).await.findings(traces).await
 }
 

@@ -2,6 +2,7 @@
 //! `machine` makes the decisions, and this module does the leader's I/O.
 
 pub(crate) mod machine;
+mod recovered;
 mod restored;
 mod stores;
 #[cfg(test)]
@@ -25,6 +26,7 @@ use coffer_replica::{PausePoint, ServiceError, Serving};
 use coffer_storage::{SHREDDING_ORDER, SystemKind};
 
 use self::machine::{Event, Phase, pending_places, phase, shredding_index};
+pub use self::recovered::{first_unfinished_cleanup, reopen_cleanup};
 pub use self::restored::{PastTenant, inherit_cleanup};
 use self::stores::awaits_soft_delete;
 pub(crate) use self::stores::unreadable_settings_caveat;

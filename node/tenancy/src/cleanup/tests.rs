@@ -14,7 +14,7 @@ use coffer_proto::v1::{Attestation, BackupStore, KeyPlaceKind, MemberCleanup, Te
 use super::machine::{Event, Phase, pending_places, phase, reviewed, shredding_index, step};
 use super::{PastTenant, inherit_cleanup};
 
-const START: u64 = 10;
+pub(crate) const START: u64 = 10;
 
 /// The replica set `name` with these members, and with one store.
 pub(crate) fn facts(name: &str, members: &[u64]) -> Facts {
