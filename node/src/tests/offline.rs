@@ -48,6 +48,7 @@ impl ReplicaSet {
     pub async fn take_volume_snapshot(&mut self) -> u64 {
         let id = self.follower().await.id;
         self.kill(id);
+        drop(std::fs::remove_dir_all(self.volume_snapshot(id)));
         let mut copy = Command::new("cp");
         assert!(
             copy.arg("-a").arg(self.data_dir(id)).arg(self.volume_snapshot(id)).status().unwrap().success()
@@ -63,7 +64,8 @@ impl ReplicaSet {
         std::fs::rename(self.volume_snapshot(id), self.data_dir(id)).unwrap();
     }
 
-    fn volume_snapshot(&self, id: u64) -> PathBuf {
+    /// The directory with the last snapshot of the member `id`.
+    pub fn volume_snapshot(&self, id: u64) -> PathBuf {
         self.data_dir(id).with_extension("snapshot")
     }
 

@@ -27,8 +27,8 @@ use rand_chacha::ChaCha8Rng;
 use self::run::Run;
 use self::steps::Action::{
     self, Attest, CancelErasure, ChangeStore, Erase, EraseDuringRestore, ForgetStore, OrderErasure,
-    PrepareUniqueIndex, Recover, Remove, ReplaceMember, Restore, RestoreWholeSet, Return, SetKey, SignUp,
-    ToggleSuspension, Write,
+    PrepareUniqueIndex, Recover, RecoverFromSnapshot, Remove, ReplaceMember, Restore, RestoreWholeSet,
+    Return, SetKey, SignUp, TakeSnapshot, ToggleSuspension, Write,
 };
 use self::steps::Step;
 
@@ -37,6 +37,9 @@ const MINUTES_VARIABLE: &str = "COFFER_TEST_MODEL_MINUTES";
 
 /// The seed of the short runs. Its steps reach the states in which the planted bugs show.
 const FIXED_SEED: u64 = 3;
+
+/// A seed whose steps recover from one snapshot that is older than an erasure, and from another that is older than a move of the store.
+const SNAPSHOTS_SEED: u64 = 10;
 
 // A run draws from one of these lists, in which a repeated action is more likely. Short runs reach deep states only with few actions.
 const PLACES: &[Action] = &[
@@ -59,6 +62,29 @@ const REMOVALS: &[Action] =
     &[Write, ToggleSuspension, Remove, Remove, Remove, Remove, Return, Return, Return, Return];
 const RESTORES: &[Action] =
     &[SignUp, Write, PrepareUniqueIndex, SetKey, ToggleSuspension, Restore, Restore, Restore];
+const SNAPSHOTS: &[Action] = &[
+    TakeSnapshot,
+    TakeSnapshot,
+    TakeSnapshot,
+    TakeSnapshot,
+    SignUp,
+    SignUp,
+    Write,
+    SetKey,
+    SetKey,
+    Restore,
+    Remove,
+    Return,
+    Erase,
+    Erase,
+    ReplaceMember,
+    ChangeStore,
+    Attest,
+    Attest,
+    RecoverFromSnapshot,
+    RecoverFromSnapshot,
+    RecoverFromSnapshot,
+];
 const EVERYTHING: &[Action] = &[
     SignUp,
     SignUp,
@@ -122,6 +148,11 @@ async fn promises_hold_through_restores() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_through_recoveries_from_snapshots() {
+    run_steps(seeds::given().unwrap_or(SNAPSHOTS_SEED), SNAPSHOTS, 14).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promises_hold_through_all_kinds_of_steps() {
     run_fixed_seed(EVERYTHING, 20).await;
 }
@@ -133,7 +164,7 @@ async fn random_lives_keep_all_promises() {
     let minutes =
         std::env::var(MINUTES_VARIABLE).map_or(20, |text| text.parse().expect("a number of minutes"));
     let end = Instant::now() + Duration::from_mins(minutes);
-    let mixes = [EVERYTHING, PLACES, EVERYTHING, REMOVALS, EVERYTHING, PLACES, EVERYTHING, RESTORES];
+    let mixes = [EVERYTHING, PLACES, EVERYTHING, REMOVALS, EVERYTHING, SNAPSHOTS, EVERYTHING, RESTORES];
     loop {
         let seed = seeds::given().unwrap_or_else(|| rand::random_range(0..1 << 40));
         run_steps(seed, mixes[seed as usize % mixes.len()], 30).await;

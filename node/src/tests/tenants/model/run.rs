@@ -17,8 +17,9 @@ use tokio::time::sleep;
 
 use super::checks::{FAILED_RESTORE, FALSE_RECEIPT, LOST_WRITE};
 use super::data;
-use super::state::{Data, Erasure, Model, Presence, Tenant};
+use super::state::{Data, Erasure, Model, Presence, Tenant, VolumeSnapshot};
 use super::steps::{Action, Step};
+use crate::exit::Exit;
 use crate::tests::tenants::decryptor::{Place, Traces};
 use crate::tests::tenants::operator::{self, Receipt};
 use crate::tests::tenants::{
@@ -206,8 +207,23 @@ impl Run {
                     Receipt::when_settled(client, &name, &BTreeSet::new()).await;
                 }
             }
-            Action::RestoreWholeSet => self.restore_whole_set(step).await,
-            Action::Recover => self.recover(self.member_at(step.choice)).await,
+            Action::RestoreWholeSet => {
+                self.prepare_loss().await;
+                self.restore_whole_set(step).await;
+            }
+            Action::Recover => {
+                let survivor = self.member_at(step.choice);
+                // A recovery may lose the writes that neither the survivor nor the backups have.
+                self.set.applied_everywhere(ship_log(client).await).await;
+                self.abandoned.extend(operator::lost_places(&self.set));
+                self.recover(survivor).await;
+            }
+            Action::TakeSnapshot => {
+                self.set.applied_everywhere(ship_log(client).await).await;
+                let member = self.set.take_volume_snapshot().await;
+                self.model.volume_snapshot = Some(VolumeSnapshot { member, store: self.model.store });
+            }
+            Action::RecoverFromSnapshot => self.recover_from_snapshot(step).await,
         }
     }
 
@@ -315,12 +331,16 @@ impl Run {
         }
     }
 
-    async fn restore_whole_set(&mut self, step: &Step) {
+    /// Ships all writes, and notes all members as lost.
+    async fn prepare_loss(&mut self) {
         self.model.add_moment(ship_log(&self.operator).await);
+        self.abandoned.extend(operator::lost_places(&self.set));
+    }
+
+    async fn restore_whole_set(&mut self, step: &Step) {
         let position = step.moment.unwrap_or(self.model.moments.len() - 1);
         let moment = &self.model.moments[position];
         let is_from_former_store = moment.store != self.model.store;
-        self.abandoned.extend(operator::lost_places(&self.set));
         operator::restore_whole_set(&mut self.set, &store_name(moment.store), moment.log_index).await;
         self.model.restore_whole_set(position);
         self.reconnect();
@@ -346,10 +366,23 @@ impl Run {
         }
     }
 
+    async fn recover_from_snapshot(&mut self, step: &Step) {
+        let VolumeSnapshot { member, store } = self.model.volume_snapshot.unwrap();
+        self.prepare_loss().await;
+        if store != self.model.store {
+            let snapshot = self.set.volume_snapshot(member).display().to_string();
+            let exit = self.set.try_recovery(member, &["--data-dir", &snapshot]);
+            assert_eq!(exit, Exit::Config, "{LOST_WRITE} after a recovery that ignores the present store");
+            return self.restore_whole_set(step).await;
+        }
+        self.set.revert_to_volume_snapshot(member);
+        // The earlier receipts were about the directory that the snapshot has replaced.
+        self.receipts.clear();
+        self.recover(member).await;
+    }
+
     async fn recover(&mut self, survivor: u64) {
-        // A recovery may lose the writes that neither the survivor nor the backups have.
-        self.set.applied_everywhere(ship_log(&self.operator).await).await;
-        self.abandoned.extend(operator::lost_places(&self.set));
+        self.model.volume_snapshot = None;
         self.abandoned.remove(&Place::Member(self.set.cluster.clone(), survivor));
         self.model.has_unattested_places = true;
         self.set.recover_from(survivor, &[]).await;

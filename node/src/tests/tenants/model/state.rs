@@ -17,6 +17,16 @@ pub(super) struct Model {
     pub(super) former_stores: Vec<usize>,
     /// Whether a member or a store has left the replica set since the last attestation.
     pub(super) has_unattested_places: bool,
+    /// The snapshot that was taken since the last restore or recovery.
+    pub(super) volume_snapshot: Option<VolumeSnapshot>,
+}
+
+/// A copy of one member's data directory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct VolumeSnapshot {
+    pub(super) member: u64,
+    /// The number of the store that got the backups when the snapshot was taken.
+    pub(super) store: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -132,6 +142,7 @@ impl Model {
         }
         self.moments.clear();
         self.former_stores.clear();
+        self.volume_snapshot = None;
         self.has_unattested_places = true;
     }
 }

@@ -47,6 +47,10 @@ pub(super) enum Action {
     RestoreWholeSet,
     /// Runs `cofferd recover` on one member, and adds two members.
     Recover,
+    /// Copies the data directory of a follower.
+    TakeSnapshot,
+    /// Loses all members, and recovers from the snapshot. If the backups have moved since, follows the advice to restore them.
+    RecoverFromSnapshot,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +109,7 @@ impl Step {
             // These actions end all members, or need a state at rest for their moment.
             Action::RestoreWholeSet
             | Action::Recover
+            | Action::RecoverFromSnapshot
             | Action::SignUp
             | Action::Write
             | Action::PrepareUniqueIndex => None,
@@ -149,6 +154,8 @@ fn subjects(action: Action, model: &Model) -> Vec<String> {
         Action::ChangeStore => only_if(model.former_stores.len() < MAX_FORMER_STORES, String::new()),
         Action::ForgetStore => only_if(!model.former_stores.is_empty(), String::new()),
         Action::Attest => only_if(model.has_unattested_places, String::new()),
+        Action::TakeSnapshot => only_if(model.volume_snapshot.is_none(), String::new()),
+        Action::RecoverFromSnapshot => only_if(model.volume_snapshot.is_some(), String::new()),
         Action::ReplaceMember | Action::RestoreWholeSet | Action::Recover => vec![String::new()],
     }
 }
