@@ -4,6 +4,7 @@
 //! be deleted by their ids. Snapshots are deleted with their blob.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -37,6 +38,10 @@ const TOKEN_RESOURCE: &str = "storage.azure.com";
 /// The most policies of object replication that are remembered.
 const MAX_POLICIES: usize = 16;
 
+/// The headers with the end and the mode of a blob's immutability policy.
+const POLICY_UNTIL: &str = "x-ms-immutability-policy-until-date";
+const POLICY_MODE: &str = "x-ms-immutability-policy-mode";
+
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
 pub(super) struct BlobStorage {
@@ -49,6 +54,8 @@ pub(super) struct BlobStorage {
     /// The policies of object replication that listings have shown. Blobs are listed before their deletion, so these policies
     /// cover every blob that this client has deleted.
     replication_policies: Mutex<BTreeSet<String>>,
+    /// Whether a listing has shown that the account has a hierarchical namespace, in which a folder outlasts its blobs.
+    has_real_folders: AtomicBool,
 }
 
 impl BlobStorage {
@@ -69,6 +76,7 @@ impl BlobStorage {
             account_path,
             client: Client::new(endpoint, is_private),
             replication_policies: Mutex::default(),
+            has_real_folders: AtomicBool::new(false),
         })
     }
 
@@ -123,6 +131,46 @@ impl BlobStorage {
         Ok(())
     }
 
+    /// Makes sure that the policy of the blob `key`, which was uploaded with a locked policy that ends at `until`, is locked. Azure may
+    /// accept such an upload and leave the policy unlocked, so that an owner of the account could still lift it.
+    ///
+    /// A blob that existed before (`is_new` is false) is changed only if its policy ends at `until`, which shows that an earlier try has
+    /// uploaded the blob.
+    async fn confirm_locked(&self, key: &str, until: &str, is_new: bool) -> Result<(), BucketError> {
+        let is_locked = |answer: &Answer| answer.header(POLICY_MODE).eq_ignore_ascii_case("locked");
+        // The caller notices a missing blob when it confirms the upload.
+        let Some(properties) = self.properties(key).await? else { return Ok(()) };
+        if is_locked(&properties) || (!is_new && properties.header(POLICY_UNTIL) != until) {
+            return Ok(());
+        }
+        let path = with_query(&self.blob_path(key, None), &[("comp", Some("immutabilityPolicies"))]);
+        let request = self.client.upload(Method::PUT, path, Vec::new());
+        if is_locked(&self.call(request.header(POLICY_UNTIL, until).header(POLICY_MODE, "Locked")).await?) {
+            return Ok(());
+        }
+        Err(BucketError {
+            kind: ErrorKind::Other,
+            code: "PolicyNotLocked".to_owned(),
+            message: "Azure leaves the blob's immutability policy unlocked: use --lock governance, or another container".to_owned(),
+            status: None,
+        })
+    }
+
+    /// Deletes `folder` and its parents, as far as they are empty folders of a hierarchical namespace.
+    async fn delete_empty_folders(&self, mut folder: &str) -> Result<(), BucketError> {
+        while self
+            .properties(folder)
+            .await?
+            .is_some_and(|found| found.header("x-ms-resource-type") == "directory")
+        {
+            // Azure refuses this for a folder that is not empty.
+            self.call_if_found(self.client.request(Method::DELETE, self.blob_path(folder, None))).await?;
+            let Some((parent, _)) = folder.rsplit_once('/') else { break };
+            folder = parent;
+        }
+        Ok(())
+    }
+
     async fn soft_delete(&self) -> Result<Duration, BucketError> {
         let path = format!("{}/?restype=service&comp=properties", self.account_path);
         let answer = self.call(self.client.request(Method::GET, path)).await?;
@@ -144,13 +192,12 @@ fn http_date(time: OffsetDateTime) -> Result<String, BucketError> {
 /// Refuses a blob with a legal hold, or with an immutability policy that has not ended by Azure's own clock.
 fn check_unlocked(properties: &Answer) -> Result<(), BucketError> {
     let time = |header| OffsetDateTime::parse(properties.header(header), &Rfc2822).ok();
-    let until_header = "x-ms-immutability-policy-until-date";
     let (code, message) = if properties.header("x-ms-legal-hold") == "true" {
         ("BlobImmutableDueToLegalHold", "the blob has a legal hold".to_owned())
-    } else if time(until_header).zip(time("date")).is_some_and(|(until, now)| until > now) {
+    } else if time(POLICY_UNTIL).zip(time("date")).is_some_and(|(until, now)| until > now) {
         (
             "BlobImmutableDueToPolicy",
-            format!("the blob is immutable until {}", properties.header(until_header)),
+            format!("the blob is immutable until {}", properties.header(POLICY_UNTIL)),
         )
     } else {
         return Ok(());
@@ -199,27 +246,34 @@ impl Bucket for BlobStorage {
             .header("content-type", "application/octet-stream")
             .header("content-md5", &md5)
             .header("if-none-match", "*");
+        let mut locked_until = None;
         if let Some(lock) = lock {
             let until =
                 OffsetDateTime::from_unix_timestamp(lock.until_seconds()).map_err(invalid_lock_date)?;
+            let until = http_date(until)?;
             request = request
-                .header("x-ms-immutability-policy-until-date", &http_date(until)?)
-                .header("x-ms-immutability-policy-mode", if lock.compliance { "Locked" } else { "Unlocked" });
+                .header(POLICY_UNTIL, &until)
+                .header(POLICY_MODE, if lock.compliance { "Locked" } else { "Unlocked" });
+            locked_until = lock.compliance.then_some(until);
         }
-        match self.call(request).await {
-            Ok(_) => Ok(true),
+        let is_new = match self.call(request).await {
+            Ok(_) => true,
             // Only a blob that exists can be immutable.
             Err(error)
                 if error.kind == ErrorKind::Locked
                     || matches!(error.code.as_str(), "BlobAlreadyExists" | "ConditionNotMet") =>
             {
-                Ok(false)
+                false
             }
             Err(error) if lock.is_some() && matches!(error.status, Some(400 | 409)) => {
-                Err(error.with_advice("a lock needs a container with version-level immutability"))
+                return Err(error.with_advice("a lock needs a container with version-level immutability"));
             }
-            Err(error) => Err(error),
+            Err(error) => return Err(error),
+        };
+        if let Some(until) = locked_until {
+            self.confirm_locked(key, &until, is_new).await?;
         }
+        Ok(is_new)
     }
 
     async fn get(
@@ -256,6 +310,7 @@ impl Bucket for BlobStorage {
             match entry {
                 Entry::BlobPrefix(folder) => page.folders.push(folder.name),
                 Entry::Blob(blob) => {
+                    self.has_real_folders.fetch_or(blob.is_in_hierarchy(), Ordering::Relaxed);
                     let room = MAX_POLICIES - policies.len();
                     policies.extend(blob.replication_policies().take(room).map(one_line));
                     page.versions.extend(blob.into_version()?);
@@ -267,7 +322,16 @@ impl Bucket for BlobStorage {
 
     async fn delete(&self, targets: &[DeleteTarget]) -> Result<(), BucketError> {
         let requests = Vec::from_iter(targets.iter().map(|target| self.delete_one(target)));
-        concurrently(requests).await.map(drop)
+        concurrently(requests).await?;
+        if self.has_real_folders.load(Ordering::Relaxed) {
+            let folders =
+                BTreeSet::from_iter(targets.iter().filter_map(|target| Some(target.key.rsplit_once('/')?.0)));
+            for folder in folders {
+                // A folder that stays has no data, and only costs listings.
+                drop(self.delete_empty_folders(folder).await);
+            }
+        }
+        Ok(())
     }
 
     async fn deletion_settings(&self, prefix: &str) -> Result<DeletionSettings, BucketError> {

@@ -59,7 +59,7 @@ struct Properties {
     /// Stays `Archive` until a rehydration is complete.
     #[serde(default)]
     access_tier: String,
-    /// `directory` for a folder in an account with a hierarchical namespace.
+    /// `file` or `directory` in an account with a hierarchical namespace, and otherwise empty.
     #[serde(default)]
     resource_type: String,
 }
@@ -100,6 +100,11 @@ impl Blob {
     /// The ids of the policies under which Azure has replicated this blob to another account.
     pub(super) fn replication_policies(&self) -> impl Iterator<Item = &str> {
         self.or_metadata.keys().filter_map(|name| Some(name.split_once('-')?.1.split_once('_')?.0))
+    }
+
+    /// Whether the blob's account has a hierarchical namespace.
+    pub(super) fn is_in_hierarchy(&self) -> bool {
+        !self.properties.resource_type.is_empty()
     }
 
     /// Returns `None` for a folder.

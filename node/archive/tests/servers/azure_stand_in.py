@@ -5,6 +5,7 @@ import email.utils
 import hashlib
 import time
 import urllib.parse
+from collections.abc import Sequence
 from typing import Any
 from xml.sax.saxutils import escape
 
@@ -38,6 +39,15 @@ def version_id(version: Version) -> str:
     return format_time(version.created).replace("Z", "0Z")
 
 
+def policy_headers(version: Version) -> dict[str, str]:
+    if not version.locked_until:
+        return {}
+    return {
+        "x-ms-immutability-policy-until-date": email.utils.formatdate(version.locked_until, usegmt=True),
+        "x-ms-immutability-policy-mode": version.lock_mode.lower() or "unlocked",
+    }
+
+
 class Entra(KeyVault):
     """Issues tokens only for storage accounts."""
 
@@ -49,7 +59,13 @@ class Entra(KeyVault):
 class BlobStorage(StandIn):
     url = URL
 
+    # The kinds of requests that can lock a policy. Other requests leave the policy unlocked.
+    locking_requests: Sequence[str] = ("upload", "immutabilityPolicies")
+    # Whether the account has a hierarchical namespace, whose folders outlast their blobs.
+    has_hierarchy = False
+
     def start(self) -> None:
+        self.folders: set[str] = set()
         self.logins = Entra(self.folder)
         self.options = self.logins.options("")
         self.options["azure"]["storage_endpoint"] = self.listen_with(self.logins.issuer.certificate("store"))
@@ -71,7 +87,9 @@ class BlobStorage(StandIn):
             raise refusal(404, "ContainerNotFound")
         if not key:
             return self.list_blobs(request)
-        if request.method == "PUT":
+        if key in self.folders:
+            return self.handle_folder(key, request)
+        if request.method == "PUT" and "comp" not in request.query:
             return self.put(key, request)
         if wanted := request.query.get("versionid"):
             found = [one for one in self.objects.get(key, []) if one.has_id and version_id(one) == wanted]
@@ -80,6 +98,9 @@ class BlobStorage(StandIn):
             version = self.current(key)
         if not version:
             raise refusal(404, "BlobNotFound")
+        if request.method == "PUT":
+            self.set_policy(version, request, request.query["comp"])
+            return 200, policy_headers(version), b""
         return (
             self.delete(key, version, request) if request.method == "DELETE" else self.get(version, request)
         )
@@ -101,18 +122,40 @@ class BlobStorage(StandIn):
         if headers["if-none-match"] == "*" and self.current(key):
             raise refusal(409, "BlobAlreadyExists")
         version = self.add(key, request.body)
-        if until := headers["x-ms-immutability-policy-until-date"]:
-            version.lock_mode = headers["x-ms-immutability-policy-mode"]
+        self.set_policy(version, request, "upload")
+        if self.has_hierarchy:
+            self.folders.update(key[:at] for at, character in enumerate(key) if character == "/")
+        return 201, {}, b""
+
+    def set_policy(self, version: Version, request: Request, kind: str) -> None:
+        if until := request.headers["x-ms-immutability-policy-until-date"]:
+            mode = request.headers["x-ms-immutability-policy-mode"]
+            version.lock_mode = mode if kind in self.locking_requests else "Unlocked"
             version.locked_until = email.utils.parsedate_to_datetime(until).timestamp()
             assert until == email.utils.formatdate(version.locked_until, usegmt=True), until
-        return 201, {}, b""
+
+    def handle_folder(self, key: str, request: Request) -> Response:
+        if request.method != "DELETE":
+            return 200, {"x-ms-resource-type": "directory"}, b""
+        if self.entries({"prefix": f"{key}/"}, with_versions=False):
+            raise refusal(409, "DirectoryIsNotEmpty")
+        self.folders.remove(key)
+        return 202, {}, b""
+
+    def entries(self, query: dict[str, str], with_versions: bool) -> list[tuple[str, Version | None]]:
+        """Adds the empty folders of a hierarchical namespace."""
+        entries = super().entries(query, with_versions)
+        prefix = query.get("prefix", "")
+        for folder in self.folders:
+            is_child = folder.startswith(prefix) and "/" not in folder.removeprefix(prefix)
+            if is_child and (f"{folder}/", None) not in entries:
+                entries.append((f"{folder}/", None))
+        return sorted(entries, key=lambda entry: entry[0])
 
     def get(self, version: Version, request: Request) -> Response:
         if request.method == "GET" and version.tier == "Archive":
             raise refusal(409, "BlobArchived")
-        until = email.utils.formatdate(version.locked_until, usegmt=True)
-        headers = {"x-ms-immutability-policy-until-date": until} if version.locked_until else {}
-        return 200, headers, version.data
+        return 200, policy_headers(version), version.data
 
     def delete(self, key: str, version: Version, request: Request) -> Response:
         if "versionid" in request.query:
@@ -139,6 +182,7 @@ class BlobStorage(StandIn):
             f"<Etag>0x8D{version.number:X}</Etag><Content-Length>{len(version.data)}</Content-Length>"
             f"<Content-Encoding /><AccessTier>{version.tier or 'Hot'}</AccessTier>"
         )
+        properties += "<ResourceType>file</ResourceType>" if self.has_hierarchy else ""
         rule = f"or-{POLICY}_44444444-4444-4444-4444-444444444444"
         state = (
             f"<OrMetadata><{rule}>complete</{rule}></OrMetadata>" if self.is_replicated else "<OrMetadata />"

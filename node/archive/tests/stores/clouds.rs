@@ -3,9 +3,11 @@
 use std::assert_matches;
 use std::time::Duration;
 
+use bytes::Bytes;
 use coffer_archive::ArchiveError;
 use coffer_aws::AwsKmsConfig;
-use coffer_proto::v1::BackupStore;
+use coffer_keyring::Timestamp;
+use coffer_proto::v1::{BackupStore, ObjectLock};
 use serde_json::{Value, json};
 
 use crate::fixture::{Fixture, archived, put};
@@ -44,6 +46,37 @@ store_test!(azure_reports_the_replication_of_blobs_also_after_their_deletion, "a
     assert!(before.len() == 1 && before[0].ends_with(" 33333333-3333-3333-3333-333333333333"), "{before:?}");
     deleter.delete("key").unwrap();
     assert_eq!(deleter.deletion_settings().unwrap().replicas, before);
+});
+
+store_test!(azure_locks_a_policy_that_the_upload_has_left_unlocked, "azure", |fixture| {
+    let until_ms = (Timestamp::now().unix() + 3600) * 1000;
+    let put_locked = |lock, name, until_ms| {
+        fixture.open_locking(lock).put(name, Bytes::from_static(b"kept"), Some(until_ms))
+    };
+    let mode = |name: &str| fixture.server.ask("first_versions", name)[0]["lock_mode"].clone();
+    fixture.configure(json!({ "locking_requests": [] }));
+    let refusal = put_locked(ObjectLock::Compliance, "retried", until_ms).unwrap_err().to_string();
+    assert!(refusal.contains("policy unlocked"), "{refusal}");
+
+    fixture.configure(json!({ "locking_requests": ["immutabilityPolicies"] }));
+    put_locked(ObjectLock::Governance, "earlier", until_ms + 5000).unwrap();
+    for name in ["new", "retried", "earlier"] {
+        put_locked(ObjectLock::Compliance, name, until_ms).unwrap();
+    }
+    assert_eq!(["new", "retried", "earlier"].map(mode), ["Locked", "Locked", "Unlocked"]);
+});
+
+store_test!(azure_deletes_the_empty_folders_of_a_hierarchical_namespace, "azure", |fixture| {
+    fixture.configure(json!({ "has_hierarchy": true, "has_versioning": false }));
+    let store = fixture.open();
+    for name in ["set/1/head", "set/1/log/a", "set/2/log/a"] {
+        put(&store, name);
+    }
+    let names = |folder| Vec::from_iter(store.list(folder).unwrap().into_iter().map(|listed| listed.name));
+    store.delete("set/1/log/a").unwrap();
+    assert_eq!(names("set/1/"), ["head"]);
+    assert_eq!(store.delete_all("set/2/").unwrap(), 1);
+    assert_eq!(names("set/"), ["1"]);
 });
 
 store_test!(googles_class_archive_is_readable, "google", |fixture| {
