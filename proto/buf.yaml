@@ -83,5 +83,9 @@ breaking:
     FIELD_SAME_TYPE: [proto/coffer/internal]
     # Until the next release: `make record-api` deletes this comment and all that follows it.
     # The call `Raft/Snapshot` and its messages are gone. The last release needs that call only for members of 0.2.0 and earlier.
-    RPC_NO_DELETE: [proto/coffer/internal/v1/raft.proto]
-    MESSAGE_NO_DELETE: [proto/coffer/internal/v1/raft.proto, proto/coffer/internal/v1/record.proto]
+    # `Members/SendImage` and its messages are gone too: a repair is a copy of one database.
+    RPC_NO_DELETE: [proto/coffer/internal/v1/members.proto, proto/coffer/internal/v1/raft.proto]
+    MESSAGE_NO_DELETE:
+      - proto/coffer/internal/v1/raft.proto
+      - proto/coffer/internal/v1/record.proto
+      - proto/coffer/internal/v1/tenant.proto

@@ -83,7 +83,13 @@ impl Failure {
 }
 
 fn is_of_a_lock(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::TenantKeyRevoked | ErrorCode::TenantKeyUnavailable | ErrorCode::TenantSuspended)
+    matches!(
+        code,
+        ErrorCode::TenantKeyRevoked
+            | ErrorCode::TenantKeyUnavailable
+            | ErrorCode::TenantSuspended
+            | ErrorCode::DatabaseDamaged
+    )
 }
 
 /// Interprets the status from `endpoint`, or of the connection to it.

@@ -57,10 +57,11 @@ async fn a_missing_table_hides_no_document_and_admits_no_duplicate() -> anyhow::
     let again = things.insert_one(doc! { "_id": 11_i64 }).await;
     ensure!(again.as_ref().is_err_and(|error| error.code() == Some(11000)), "a duplicate _id: {again:?}");
     wait_for("the repair", SOON, async || {
-        let status = cluster.member(leader).status().await.map_err(|error| error.to_string())?;
-        if status.generation > generation { Ok(()) } else { Err(format!("{status:?}")) }
+        let is_repaired = cluster.member(leader).output().contains("repaired a database");
+        if is_repaired { Ok(()) } else { Err("the log reports none".to_owned()) }
     })
     .await?;
+    ensure!(cluster.member(leader).status().await?.generation == generation, "all databases were replaced");
     cluster.wait_serving(SOON).await?;
     invariants::hashes_agree(&mut cluster, "shop", SOON).await?;
     cluster.finish_expecting(&["damage", ".sst"])

@@ -307,8 +307,14 @@ fn the_table_names_every_planted_bug() {
     let refusal = text(&refused);
     let (_, names) = refusal.split_once("use one of ").unwrap_or_else(|| panic!("{refusal}"));
     let names: BTreeSet<&str> = names.lines().next().unwrap_or_default().split(", ").collect();
-    // The tests of storage and of the keyring plant the bugs of tenants and of search. The model of tenants' lives plants these three.
-    let of_model = ["receipt-forgets-predecessor", "restore-indexes-first", "write-after-removal"];
+    // The tests of storage and of the keyring plant the bugs of tenants and of search. The model of tenants' lives plants these.
+    let of_model = [
+        "ids-across-forks",
+        "receipt-forgets-predecessor",
+        "recovery-ignores-moved-store",
+        "restore-indexes-first",
+        "write-after-removal",
+    ];
     let is_planted_elsewhere =
         |name: &str| name.starts_with("tenant-") || name.starts_with("search-") || of_model.contains(&name);
     let names: BTreeSet<&str> = names.into_iter().filter(|name| !is_planted_elsewhere(name)).collect();

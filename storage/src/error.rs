@@ -25,7 +25,7 @@ pub enum StorageError {
     /// The database does not exist on this member.
     #[error("the database does not exist, or was dropped during the read")]
     DatabaseNotFound(DatabaseId),
-    /// The database is a tenant's, and this member can't open it now. Unlike [`StorageError::Document`], it is never
+    /// This member can't open the database now, because it is damaged or its tenant is locked. Unlike [`StorageError::Document`], it is never
     /// the stored result of a command.
     #[error(transparent)]
     Locked(DocumentError),
@@ -80,8 +80,8 @@ pub enum StorageError {
         /// The inconsistent part, and the evidence.
         what: String,
     },
-    /// The files of a tenant's database are damaged in a backup or in a peer's copy.
-    #[error("the copy of a tenant's database is damaged: {0}")]
+    /// The files of a database are damaged in a backup or in a peer's copy.
+    #[error("the copy of a database is damaged: {0}")]
     DamagedImage(String),
     /// A file of a database is missing, or was cut short.
     #[error("{} {what}", path.display())]

@@ -61,27 +61,29 @@ pub use cluster_time::ClusterTime;
 pub use coffer_search::{DEFAULT_NAME as DEFAULT_SEARCH_INDEX, IndexKind as SearchIndexKind};
 pub use disk_space::{DiskSpace, Room};
 pub use engine::{
-    ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, ClusterClock, CollectionHash, CollectionStats,
-    CollectionSummary, Copies, CopyProgress, Cursor, DamagedDatabase, DatabaseKeyProgress, DatabaseLoader,
+    ADMIN, AggregateQuery, Amendments, BuildProgress, Cancel, Catalogs, ClusterClock, CollectionHash,
+    CollectionStats, CollectionSummary, Copies, CopyProgress, Cursor, DatabaseKeyProgress, DatabaseLoader,
     DatabaseStats, DatabaseSummary, Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary,
     Integrity, LogArchive, LogHold, OPENING_LIMIT, Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX,
     ReadSnapshot, ReadState, Repairs, Restoration, SHREDDING_ORDER, Sample, ScrubFile, Sessions, StateHash,
     Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX, TailableCursor,
     TenantQueue, TenantRecords, TenantStatus, Tenants, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete,
-    check_update, check_update_and_insert, detach_stored_custom_data, detach_stored_wrap, is_staged,
-    options_document, reassemble_entry, staged_collection, user_tag,
+    check_update, check_update_and_insert, detach_stored, detach_stored_wrap, is_staged, options_document,
+    reassemble_entry, role_tag, staged_collection, user_tag,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
-pub use instance::{APPLY_STALLS, DamageRecord, DamageReport, RepairStage, opener::remove_tree};
+pub use instance::{
+    APPLY_STALLS, DamageRecord, DamageReport, DamagedDatabase, RepairStage, opener::remove_tree,
+};
 pub use log::{LogStore, PeerMemory, WallClock, rolled_back};
 pub use options::{OPEN_DATABASE_BYTES, StorageOptions};
 pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{FEATURE, Feature, Features};
 pub use rotation::{KeyMaintenance, rebuild_form, remove_clear_copies};
 pub use snapshot::{
-    CopyLink, CopyReceiver, CopySender, ImageRepair, PinnedDatabase, PinnedDatabases, Replacement,
-    SnapshotSource, read_export, send_image,
+    CopyLink, CopyReceiver, CopySender, PinnedDatabase, PinnedDatabases, Repair, Replacement, SnapshotSource,
+    read_export,
 };
 pub use state_machine::StateMachine;
 pub use thresholds::Thresholds;

@@ -1,7 +1,7 @@
 //! A table file of a database that belongs to no tenant is damaged on one member. The member must notice the damage, and
-//! replace its databases with a copy from a peer.
+//! replace that database with a copy from a peer, or all databases if the table is the admin database's.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -25,11 +25,14 @@ use crate::member::Member;
 /// The id of the admin database.
 const ADMIN_DATABASE: u64 = 0;
 
-/// The file that a member keeps in its data directory from noticing damage until the end of the repair.
+/// The file that a member keeps in its data directory from noticing damage in the admin database until the end of the repair.
 const DAMAGE_RECORD: &str = "damaged.json";
 
-/// The log message at the end of a repair.
-const REPAIRED: &str = "repaired the damaged databases from a peer";
+/// The log message at the end of a repair of the admin database.
+const REPAIRED_ALL: &str = "repaired the damaged databases from a peer";
+
+/// The log message at the end of a repair of any other database.
+const REPAIRED_ONE: &str = "repaired a database";
 
 /// The exit status of a member that has met the damage while applying a log entry (docs/exit-status.md).
 const STORAGE_FAILED: i32 = 74;
@@ -176,6 +179,7 @@ impl Fault for TableDamage {
             ensure!(status.success(), "member {id} exited with {status} after SIGTERM");
         }
         let log_position = member.log_position();
+        let repairs_in_log = member.output().matches(REPAIRED_ONE).count();
         let damaged = match choose_table(member, &databases, rng)? {
             Some(path) => self.apply(id, &path, rng.random())?.map(|table| (path, table)),
             None => None,
@@ -183,11 +187,17 @@ impl Fault for TableDamage {
         if stops {
             member.start()?;
         }
+        // A restart begins a new log.
+        let earlier_repairs = if stops { 0 } else { repairs_in_log };
         let Some((path, table)) = damaged else {
             field.release(self.name());
             return Ok(Injection::Skipped(format!("member {id} has no table of a plain database")));
         };
-        let repair = await_repair(member, &table, before.generation).await;
+        let is_its_database =
+            |(id, _): &(&u64, _)| path.parent().is_some_and(|dir| dir.ends_with(format!("{id:016x}")));
+        let name = databases.iter().find(is_its_database).map(|(_, name)| name.as_str());
+        let before = Before { generation: before.generation, repairs: earlier_repairs };
+        let repair = await_repair(member, &table, name, before).await;
         member.expect_errors_since(log_position, ERRORS);
         let outcome = repair.with_context(|| {
             format!("{} is damaged, and the log ends with:\n{}", path.display(), member.log_tail())
@@ -201,8 +211,8 @@ impl Fault for TableDamage {
     }
 }
 
-/// The ids of the clients' databases that belong to no tenant.
-async fn plain_databases(client: &Client) -> Result<Vec<u64>, Error> {
+/// The names of the clients' databases that belong to no tenant, by id.
+async fn plain_databases(client: &Client) -> Result<BTreeMap<u64, String>, Error> {
     let databases = client.list_databases().await?;
     let mut of_tenants: BTreeSet<String> = BTreeSet::new();
     for tenant in client.tenants().list("").await? {
@@ -210,15 +220,20 @@ async fn plain_databases(client: &Client) -> Result<Vec<u64>, Error> {
         of_tenants.extend(tenant.unconverted_databases);
     }
     let is_plain = |name: &str| !of_tenants.contains(name) && !is_of_bystander(name);
-    Ok(databases.iter().filter(|database| is_plain(&database.name)).map(|database| database.id).collect())
+    let plain = databases.into_iter().filter(|database| is_plain(&database.name));
+    Ok(plain.map(|database| (database.id, database.name)).collect())
 }
 
 /// Selects a table of the admin database in one of three cases, and otherwise a table of `databases`. `None` if the
 /// member has no such table.
-fn choose_table(member: &Member, databases: &[u64], rng: &mut ChaCha8Rng) -> anyhow::Result<Option<PathBuf>> {
+fn choose_table(
+    member: &Member,
+    databases: &BTreeMap<u64, String>,
+    rng: &mut ChaCha8Rng,
+) -> anyhow::Result<Option<PathBuf>> {
     let of_admin = database_tables(member, ADMIN_DATABASE)?;
     let mut of_clients = Vec::new();
-    for database in databases {
+    for database in databases.keys() {
         of_clients.extend(database_tables(member, *database)?);
     }
     let prefers_admin = rng.random_ratio(1, 3) && !of_admin.is_empty();
@@ -226,27 +241,37 @@ fn choose_table(member: &Member, databases: &[u64], rng: &mut ChaCha8Rng) -> any
     Ok(tables.choose(rng).cloned())
 }
 
-/// Whether the member has recorded damage that it has yet to repair. A record stays behind without a repair if a snapshot
-/// has replaced the generation, or if the damaged database was dropped.
+/// Whether the member has recorded damage in its admin database that it has yet to repair. A record stays behind without a
+/// repair if a snapshot has replaced the generation.
 fn has_recorded_damage(member: &Member, generation: u64) -> bool {
     let Ok(bytes) = fs::read(member.data_dir().join(DAMAGE_RECORD)) else { return false };
     let record: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
-    let generations = fs::read_dir(member.data_dir().join("data")).into_iter().flatten().flatten();
-    let generations: Vec<PathBuf> = generations.map(|entry| entry.path()).collect();
-    let has_folder = |id: &String| {
-        let Ok(id) = id.parse::<u64>() else { return false };
-        generations.iter().any(|folder| folder.join(format!("{id:016x}")).exists())
-    };
     record["generation"].as_u64() == Some(generation)
-        && record["databases"].as_object().is_some_and(|databases| databases.keys().any(has_folder))
+}
+
+/// Whether the member reads all of `database`, or has dropped it.
+async fn is_intact(member: &Member, database: &str) -> bool {
+    let is_dropped = |error: anyhow::Error| {
+        error.downcast_ref::<tonic::Status>().is_some_and(|status| status.code() == tonic::Code::NotFound)
+    };
+    member.state_hash(database, 0).await.err().is_none_or(is_dropped)
+}
+
+/// A member's state before the damage.
+#[derive(Clone, Copy)]
+struct Before {
+    generation: u64,
+    /// The repairs of single databases in the member's current log.
+    repairs: usize,
 }
 
 /// Waits until the member serves without the damaged table, and says how the table went away. Starts the member again
-/// if the damage makes the member exit, as a supervisor would. `generation` is that of the damaged data.
+/// if the damage makes the member exit, as a supervisor would. `database` is `None` for the admin database.
 async fn await_repair(
     member: &mut Member,
     table: &DamagedTable,
-    generation: u64,
+    database: Option<&str>,
+    before: Before,
 ) -> anyhow::Result<&'static str> {
     let id = member.id();
     let deadline = Instant::now() + REPAIR_TIMEOUT;
@@ -254,7 +279,8 @@ async fn await_repair(
     loop {
         if let Some(status) = member.take_exit() {
             exits += 1;
-            ensure!(status.code() == Some(STORAGE_FAILED), "member {id} exited with {status}");
+            let is_expected = database.is_none() && status.code() == Some(STORAGE_FAILED);
+            ensure!(is_expected, "member {id} exited with {status}");
             ensure!(exits <= MAX_EXITS, "member {id} has exited {exits} times without a repair");
             member.start()?;
         }
@@ -267,12 +293,19 @@ async fn await_repair(
             && status.state() == MemberState::Serving
             && !is_repair_pending
         {
-            if status.generation > generation {
-                let is_repaired = member.output().contains(REPAIRED);
+            if status.generation > before.generation {
+                let is_repaired = member.output().contains(REPAIRED_ALL);
                 return Ok(if is_repaired { "repaired from a peer" } else { "replaced by a snapshot" });
             }
-            if is_table_gone {
-                return Ok("the table was obsolete before the member noticed the damage");
+            let is_served = match database {
+                Some(database) => is_table_gone && is_intact(member, database).await,
+                None => is_table_gone,
+            };
+            if is_served {
+                return Ok(match member.output().matches(REPAIRED_ONE).count() > before.repairs {
+                    true => "repaired from a peer",
+                    false => "the table was obsolete before the member noticed the damage",
+                });
             }
         }
         ensure!(

@@ -114,6 +114,10 @@ pub enum Bug {
     /// `node/backup/src/ledger/view.rs`: cleanups and receipts ignore the members and backups of a restored replica set's
     /// predecessor.
     ReceiptForgetsPredecessor,
+    /// `node/src/restore/survivor/checks.rs`: a recovery ignores backups that it can't reach from the survivor's log.
+    RecoveryIgnoresMovedStore,
+    /// `node/backup/src/history.rs`: the id of a database in an abandoned history counts as an id of the running replica set.
+    IdsAcrossForks,
     /// `node/backup/src/staging/indexes.rs`: a restore creates the indexes of a collection before it inserts the documents.
     RestoreIndexesFirst,
     /// `document/search/src/update.rs`: an update leaves the old vector and its code in the index.
@@ -202,6 +206,8 @@ const NAMES: &[(&str, Bug)] = &[
     ("tenant-outage-locks", Bug::TenantOutageLocks),
     ("write-after-removal", Bug::WriteAfterRemoval),
     ("receipt-forgets-predecessor", Bug::ReceiptForgetsPredecessor),
+    ("recovery-ignores-moved-store", Bug::RecoveryIgnoresMovedStore),
+    ("ids-across-forks", Bug::IdsAcrossForks),
     ("restore-indexes-first", Bug::RestoreIndexesFirst),
     ("search-keeps-old-vector", Bug::SearchKeepsOldVector),
     ("search-skips-tail", Bug::SearchSkipsTail),

@@ -119,7 +119,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Members/ReportKeys",
             "Members/ReportTenants",
             "Members/ReportVitals",
-            "Members/SendImage",
             "Members/TellStopping",
             "Members/TryTenantKey",
             "Raft/Append",

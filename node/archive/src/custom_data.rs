@@ -1,8 +1,9 @@
-//! Users' `customData`, in an object for each version, so that the erasure of a tenant can destroy the data of its users.
+//! Users' `customData`, in an object for each version, so that the erasure of a tenant can destroy the data of its users. The
+//! privileges of a role on collections are stored in the same way, under the role's tag.
 //!
 //! Invariant: a chain has such an object before any backup or segment that has the user's record without the data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use coffer_proto::internal::v1::DetachedCustomData;
@@ -48,16 +49,18 @@ impl ChainPlace {
         Ok(listed.iter().filter_map(|object| CustomDataName::parse(&object.name)).collect())
     }
 
-    /// Lists the objects with any version of the `customData` of the users with these tags.
+    /// Lists the objects of the users and roles whose tags are in `last_revisions`, up to the revision that each tag has there.
     ///
     /// # Errors
     /// The store fails.
-    pub fn custom_data_of(&self, user_tags: &[u64]) -> Result<Vec<CustomDataName>> {
-        if user_tags.is_empty() {
+    pub fn custom_data_of(&self, last_revisions: &BTreeMap<u64, u64>) -> Result<Vec<CustomDataName>> {
+        if last_revisions.is_empty() {
             return Ok(Vec::new());
         }
-        let wanted = BTreeSet::from_iter(user_tags);
-        Ok(self.custom_data()?.into_iter().filter(|name| wanted.contains(&name.user_tag)).collect())
+        let is_wanted = |name: &CustomDataName| {
+            last_revisions.get(&name.user_tag).is_some_and(|last| name.revision <= *last)
+        };
+        Ok(self.custom_data()?.into_iter().filter(is_wanted).collect())
     }
 
     /// Deletes objects with `customData`. A restore then has the users without that data.

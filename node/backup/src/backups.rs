@@ -1,7 +1,7 @@
 //! A member's state for backups: its limits, its connections to the stores, and the chains whose keys it has unwrapped.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use coffer_archive::store::{self, Store};
@@ -11,7 +11,7 @@ use coffer_commands::Context;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keyring::kms::KeyName;
 use coffer_keys::Keys;
-use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ReportBackupResponse};
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ReportBackupResponse, StoreRecord};
 use coffer_proto::v1::BackupStore;
 use coffer_replica::Member;
 use parking_lot::{Mutex, MutexGuard};
@@ -49,7 +49,7 @@ pub struct Backups {
     pub commands: Context,
     pub(crate) limits: BackupLimits,
     /// The backup that this member's data directory was restored from.
-    pub(crate) origin: RestoreOrigin,
+    pub origin: RestoreOrigin,
     /// The highest log index that any leader has reported as shipped. The log is kept from there on.
     pub(crate) shipped_index: watch::Sender<u64>,
     /// The progress of the backup or restore test that this member is running, or ran last.
@@ -70,7 +70,9 @@ pub struct RestoreOrigin {
     /// Identifies the restored state, and is the same on all members.
     pub text: String,
     /// The store that the restore has read, if the directory has a record of that.
-    pub store: Option<BackupStore>,
+    pub store: Option<StoreRecord>,
+    /// The stores from which the other first members were restored. They are set before the member serves.
+    pub stores_of_peers: OnceLock<Vec<StoreRecord>>,
 }
 
 impl Backups {

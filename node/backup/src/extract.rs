@@ -106,7 +106,7 @@ impl Extract<'_> {
         if erased.contains(&database) {
             return Err(ArchiveError::Refused(ERASURE_ORDERED.to_owned()).into());
         }
-        let tenant = self.tenant_of(&chain, engine, database)?;
+        let tenant = self.tenant_of(&chain, &scratch, database)?;
         if state.needing_tenant_key.contains(&database) {
             let why = "the database has become a tenant's, so its backups need that tenant's key, which only a member can use: \
                        use `coffer restore`, after `cofferd restore` if the replica set is lost";
@@ -141,13 +141,15 @@ impl Extract<'_> {
     }
 
     /// The tenant of a restored database. Refuses the database if that tenant was removed, or its erasure was ordered.
-    fn tenant_of(&self, chain: &Chain, restored: &Engine, database: DatabaseId) -> Result<Option<TenantId>> {
+    fn tenant_of(&self, chain: &Chain, scratch: &Scratch, database: DatabaseId) -> Result<Option<TenantId>> {
+        let restored = scratch.restoration.engine();
         let noted =
             restored.databases().tenant_of(database).or(chain.converter_of(database.0)?.map(TenantId));
         let Some(live) = self.live() else { return Ok(noted) };
         let records = live.system().tenants()?;
         // The backups of a converted database may not be under the tenant's key yet.
-        let tenant = noted.or_else(|| records.converter_of(database).map(|tenant| TenantId(tenant.id)));
+        let tenant =
+            noted.or_else(|| Some(TenantId(records.converter_of(scratch.identify(database).live()?)?.id)));
         let why = match tenant.map(|id| records.with_id(id.0).map(|(tenant, _)| tenant)) {
             Some(Some(tenant)) if tenant.erasure.is_some() => ERASURE_ORDERED.to_owned(),
             Some(Some(tenant)) if tenant.is_removed => removed_tenant_advice(tenant),

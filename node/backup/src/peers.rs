@@ -72,7 +72,8 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::NameOriginRequest>,
     ) -> Result<Response<pb::NameOriginResponse>, Status> {
         admit(&self.0.member, &request)?;
-        Ok(Response::new(pb::NameOriginResponse { origin: self.0.origin.text.clone() }))
+        let origin = &self.0.origin;
+        Ok(Response::new(pb::NameOriginResponse { origin: origin.text.clone(), store: origin.store.clone() }))
     }
 }
 
@@ -92,9 +93,9 @@ fn is_this_member(backups: &Backups, member: u64) -> bool {
 ///
 /// # Errors
 /// The peer did not answer in time, or refused the call.
-pub async fn ask_origin(member: &Member, to: u64) -> Result<String, PeerCallError> {
+pub async fn ask_origin(member: &Member, to: u64) -> Result<pb::NameOriginResponse, PeerCallError> {
     let send = async |channel, request| client(channel).name_origin(request).await;
-    Ok(call_sealed_peer(member, to, MEMORY_TIMEOUT, pb::NameOriginRequest {}, send).await?.origin)
+    call_sealed_peer(member, to, MEMORY_TIMEOUT, pb::NameOriginRequest {}, send).await
 }
 
 /// Notifies the member `to`, which can be this member, how far the log is shipped. Returns the progress of that member's backup

@@ -16,7 +16,7 @@ use crate::error::{BackupError, Result};
 const QUEUED_CHUNKS: usize = 64;
 
 /// The state after a replay.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replayed {
     /// The term of the last entry in this state.
     pub term: u64,

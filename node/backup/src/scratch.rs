@@ -30,6 +30,8 @@ use zeroize::Zeroizing;
 
 use crate::backups::{Backups, lock};
 use crate::error::Result;
+use crate::history::{HistoricId, History, Recovery};
+use crate::ledger;
 use crate::outages::restore_retries;
 use crate::replay::{Replayed, replay};
 
@@ -56,6 +58,8 @@ pub struct ScratchHost {
     pub(crate) engine: Arc<Engine>,
     keys: Arc<Keys>,
     cancel: CancellationToken,
+    /// The recoveries of the member's replica set, which may have abandoned the restored state.
+    recoveries: Vec<Recovery>,
 }
 
 /// The result of [`Scratch::load`].
@@ -68,8 +72,10 @@ pub(crate) struct Loaded {
 impl ScratchHost {
     /// Creates the host for work that must end when `cancel` is cancelled. The erasure of a tenant whose data
     /// is in the scratch directory cancels that token.
-    pub(crate) fn new(backups: &Backups, serving: &Serving, cancel: CancellationToken) -> Self {
-        Self { engine: serving.engine.clone(), keys: backups.keys.clone(), cancel }
+    pub(crate) fn new(backups: &Backups, serving: &Serving, cancel: CancellationToken) -> Result<Self> {
+        let ledger = ledger::read(backups, serving)?;
+        let recoveries = ledger.recoveries_of(ledger.replica_set());
+        Ok(Self { engine: serving.engine.clone(), keys: backups.keys.clone(), cancel, recoveries })
     }
 
     /// The policy with which the work waits out an outage of the store, until the work is cancelled.
@@ -151,12 +157,12 @@ impl Scratch {
         Ok(Self { restoration: Restoration::begin(&options, &keyring)?, folder, registration })
     }
 
-    /// Restores the admin database, and the databases that `is_wanted` selects by their id, name and [owner](Self::owner). Blocks.
+    /// Restores the admin database, and the databases that `is_wanted` selects by their identity, name and [owner](Self::owner). Blocks.
     pub(crate) fn load(
         &self,
         plan: &RestorePlan<'_>,
         chain: &Chain,
-        is_wanted: impl Fn(DatabaseId, &str, Option<TenantId>) -> bool,
+        is_wanted: impl Fn(HistoricId, &str, Option<TenantId>) -> bool,
     ) -> Result<Loaded> {
         let mut erased = BTreeSet::new();
         // The first decision about a database stands, because loading only some of its entries would give a state that never existed.
@@ -166,8 +172,8 @@ impl Scratch {
                 return Ok(*is_loaded);
             }
             let owner = self.owner(id, name)?;
-            let mut is_loaded = is_wanted(id, name, owner);
-            if is_loaded && !self.admit(id, owner)? {
+            let mut is_loaded = is_wanted(self.identify(id), name, owner);
+            if is_loaded && !self.admit(self.identify(id), owner)? {
                 is_loaded = false;
                 erased.insert(id);
             }
@@ -190,6 +196,12 @@ impl Scratch {
         Ok(Loaded { state, erased })
     }
 
+    /// The identity of a database in the state that is restored so far.
+    pub(crate) fn identify(&self, database: DatabaseId) -> HistoricId {
+        let recoveries = self.host().map_or(&[][..], |host| &host.recoveries);
+        History::of_term(self.restoration.term(), recoveries).identify(database.0)
+    }
+
     /// The tenant of a database in the state that is restored so far. For a database that is not loaded, the patterns of that time decide.
     pub(crate) fn owner(&self, database: DatabaseId, name: &str) -> Result<Option<TenantId>> {
         let restored = self.restoration.engine();
@@ -201,9 +213,9 @@ impl Scratch {
 
     /// Registers a database of the tenant `owner` before it is loaded. Returns false if the database must not be loaded, because the erasure
     /// of its tenant was ordered.
-    pub(crate) fn admit(&self, database: DatabaseId, owner: Option<TenantId>) -> Result<bool> {
+    pub(crate) fn admit(&self, database: HistoricId, owner: Option<TenantId>) -> Result<bool> {
         let Some((host, contents)) = &self.registration else { return Ok(true) };
-        Ok(contents.admit(database, owner, || host.engine.system().tenants())?)
+        Ok(contents.admit(database.live(), owner, || host.engine.system().tenants())?)
     }
 
     fn host(&self) -> Option<&ScratchHost> {

@@ -94,6 +94,8 @@ pub struct Call {
     own_session: [u8; 16],
     consistency: Consistency,
     write_concern: WriteConcern,
+    /// For a command that runs other commands, and for each of those: the log index at which the first of them began.
+    began_at: OnceLock<u64>,
     /// Whether a write was begun.
     writes: AtomicBool,
     /// Whether one has succeeded.
@@ -197,6 +199,7 @@ impl Call {
             own_session: own_session.unwrap_or_default(),
             consistency,
             write_concern,
+            began_at: OnceLock::new(),
             writes,
             has_effect: AtomicBool::new(false),
             client,
@@ -233,6 +236,16 @@ impl Call {
         uuid: Option<Bytes>,
     ) -> Result<Document, ServiceError> {
         self.table.run_inner(self, database, command, uuid).await
+    }
+
+    /// Makes this call a part of `outer`. A restore of a tenant after the beginning of the first part refuses the writes of all later parts.
+    ///
+    /// # Errors
+    /// This member doesn't serve.
+    pub fn join(&self, outer: &Call) -> Result<(), ServiceError> {
+        let published_index = self.context.serving()?.engine.databases().published_index();
+        self.began_at.get_or_init(|| *outer.began_at.get_or_init(|| published_index));
+        Ok(())
     }
 
     /// Takes its snapshot, or waits for its turn in its transaction.
@@ -461,6 +474,12 @@ impl Call {
         let transaction = self.scope().transaction().cloned();
         let is_plain = self.transaction.is_none();
         self.writes.fetch_or(is_plain, Ordering::Relaxed);
+        let run = |mut write: Write| {
+            if let Some(index) = self.began_at.get() {
+                write.depend_on(*index);
+            }
+            run(write)
+        };
         let result =
             write::begin_in(&self.context, self.deadline, self.token.clone(), transaction, bytes, run)
                 .await?;

@@ -232,6 +232,7 @@ impl Table for AllCommands {
                 &mut arguments,
             )?;
             call.timestamps.are_kept = true;
+            call.join(outer)?;
             authorize(&call, &arguments).await?;
             await_own_database(&call).await?;
             let reply = match uuid.filter(|_| spec.name == "create") {

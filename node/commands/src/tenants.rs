@@ -57,8 +57,8 @@ pub(crate) async fn opened(
     })
 }
 
-/// Starts the job that ends the cursors, transactions, shapes and profiles of locked databases. They hold documents, and with their
-/// snapshots the tenant's key.
+/// Starts the job that ends the cursors, transactions, shapes and profiles of locked and of damaged databases. They hold
+/// documents, and with their snapshots the tenant's key and the files that a repair must replace.
 pub fn end_work_of_locked(jobs: &Jobs, context: &Context, serving: &Serving) {
     // The job rests, because a start unlocks thousands of databases, one after the other.
     let job = Job::new("locked_tenants").wake_on(serving.engine.tenants().changes()).rest(POLL_INTERVAL / 10);
@@ -67,7 +67,7 @@ pub fn end_work_of_locked(jobs: &Jobs, context: &Context, serving: &Serving) {
 
 async fn end_work(context: &Context) -> Step {
     let engine = context.member.serving()?.engine.clone();
-    if engine.tenants().exist() {
+    if engine.tenants().exist() || !engine.repairs().damaged().is_empty() {
         let context = context.clone();
         // The last cursor or transaction of a database closes the database's files.
         spawn_blocking(move || {

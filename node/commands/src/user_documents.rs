@@ -273,6 +273,7 @@ pub fn read_role(document: &Bytes) -> Result<RoleRecord, Refusal> {
     Ok(RoleRecord {
         format: 0,
         privileges: read_privileges(&mut fields)?.unwrap_or_default(),
+        detached_databases: Vec::new(),
         roles: read_roles(&mut fields, &database)?.unwrap_or_default(),
         restrictions: read_restrictions(&mut fields)?.unwrap_or_default(),
         database,

@@ -13,6 +13,7 @@ pub mod cmk;
 pub mod inventory;
 mod keys;
 mod monitor;
+pub mod repair;
 pub mod rotation;
 pub mod settings;
 pub mod tenants;

@@ -164,8 +164,8 @@ impl ServiceError {
             return Self::Deadline("the caller cancelled the read");
         }
         match error.document_error() {
-            Some(refusal) => Self::Refused(refusal.clone().into()),
-            // The instance has recorded the damage, so this member is about to hand over. Drivers retry this error on the next leader.
+            Some(refusal) => refusal.clone().into(),
+            // The admin database has recorded the damage, so this member is about to hand over. Drivers retry this error on the next leader.
             None if error.is_corruption() => Self::NotServing(NotServing {
                 state: MemberState::Recovering,
                 reason: format!("its copy of the database is damaged [{}]", HelpCode::DatabaseDamaged),
@@ -187,7 +187,13 @@ impl From<Refusal> for ServiceError {
 
 impl From<DocumentError> for ServiceError {
     fn from(error: DocumentError) -> Self {
-        Self::Refused(error.into())
+        match ErrorCode::of(error.code) {
+            // The database is being repaired on this member, and another member can serve it.
+            Some(ErrorCode::NotPrimaryOrSecondary) => {
+                Self::NotServing(NotServing { state: MemberState::Recovering, reason: error.message })
+            }
+            _ => Self::Refused(error.into()),
+        }
     }
 }
 

@@ -86,7 +86,9 @@ pub use peer_calls::{
     MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer,
     connect_to_peer, introduce, name_key_at,
 };
-pub use propose::{PartialEffect, Proposer, RetryToken, check, database_is_gone, detached, propose_system};
+pub use propose::{
+    PartialEffect, Proposer, RetryToken, check, database_is_gone, detached, propose_system, undated_command,
+};
 pub use raft_view::{RaftView, RaftWatch, raft_failed};
 pub use readiness::{NotInQuorum, check_quorum};
 pub use refusal::{Refusal, RefusalKind};

@@ -13,7 +13,7 @@ use coffer_keyring::{ClusterId, MemberId};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::wire;
-use coffer_storage::{Clock, Features, LogStore, Replacement};
+use coffer_storage::{Clock, Features, LogStore};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -31,6 +31,7 @@ use crate::pause_points::{MemberPausePoints, PausePoints};
 use crate::requests::Requests;
 use crate::serving::Serving;
 use crate::set_time::SetTime;
+use crate::transport::Destination;
 use crate::trust::{PeerTrust, Showing};
 
 /// The process-wide state of one member, shared by the startup code, the network services and the health monitors. It
@@ -61,8 +62,8 @@ pub struct Member {
     leader_streams: LeaderStreams,
     trust: Arc<PeerTrust>,
     foundings: Foundings,
-    /// `Some` while this starting member waits for a copy that replaces its damaged databases.
-    replacement: Mutex<Option<Arc<Replacement>>>,
+    /// `Some` while this member waits for a copy that it has requested because of damage.
+    requested_copy: Mutex<Option<Destination>>,
 }
 
 impl Member {
@@ -104,7 +105,7 @@ impl Member {
             freshness: Freshness::default(),
             leader_streams: LeaderStreams::default(),
             foundings: Foundings::default(),
-            replacement: Mutex::default(),
+            requested_copy: Mutex::default(),
         })
     }
 
@@ -227,12 +228,12 @@ impl Member {
     }
 
     /// The receiver of the copy that this member has requested, if it is waiting for one.
-    pub(crate) fn replacement(&self) -> Option<Arc<Replacement>> {
-        self.replacement.lock().clone()
+    pub(crate) fn requested_copy(&self) -> Option<Destination> {
+        self.requested_copy.lock().clone()
     }
 
-    pub(crate) fn set_replacement(&self, replacement: Option<Arc<Replacement>>) {
-        *self.replacement.lock() = replacement;
+    pub(crate) fn set_requested_copy(&self, destination: Option<Destination>) {
+        *self.requested_copy.lock() = destination;
     }
 
     /// The features that this member lets come into force: those of its program, unless it holds an earlier release.

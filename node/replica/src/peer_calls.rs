@@ -11,7 +11,7 @@ use coffer_tls::{Dial as _, Stream};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status};
 
 use crate::channels::lazy_channel;
 use crate::member::Member;
@@ -133,18 +133,6 @@ impl PeerCall {
     pub async fn try_tenant_key(&mut self, record: Vec<u8>) -> Result<String, PeerCallError> {
         let request = self.route.request(pb::TryTenantKeyRequest { record: record.into() });
         Ok(within(self.limit, self.stub.try_tenant_key(request)).await?.problem)
-    }
-
-    /// Asks the peer to stream its copy of a tenant's database, to replace this member's damaged copy. The timeout
-    /// covers only the start of the stream.
-    ///
-    /// # Errors
-    /// The peer did not answer in time, or refused the call.
-    pub async fn send_image(
-        &mut self,
-        request: pb::SendImageRequest,
-    ) -> Result<Streaming<pb::ImagePart>, PeerCallError> {
-        within(self.limit, self.stub.send_image(self.route.request(request))).await
     }
 
     /// Asks the peer to hash a database, so that the leader can compare the members' data.

@@ -125,7 +125,7 @@ impl Proposer {
     /// Builds the command for `action` with the call's timestamp and seed, without proposing it. Transactions use this
     /// for the statements that they evaluate privately.
     pub fn command(&self, action: Action) -> Command {
-        self.stamped(command(action, self.serving.features()))
+        self.stamped(undated_command(action, self.serving.features()))
     }
 
     /// Adds the call's timestamp, seed and cluster time to `command`, and whether it skips change stream events.
@@ -290,7 +290,7 @@ impl Proposer {
         let features = serving.features();
         let mut commands = Vec::with_capacity(actions.len());
         for action in actions {
-            let command = self.stamped(command(action, features));
+            let command = self.stamped(undated_command(action, features));
             // A larger entry could not be sent to the followers, so no later entry would ever be committed.
             if command.encoded_len() > MAX_COMMAND_BYTES {
                 let message = "the request exceeds the size limit of a log entry";
@@ -348,7 +348,8 @@ impl Proposer {
         term: u64,
         turn: T,
     ) -> Result<CommandResult, ServiceError> {
-        let command = Command { now_ms: self.serving.now_ms(), ..command(action, self.serving.features()) };
+        let command =
+            Command { now_ms: self.serving.now_ms(), ..undated_command(action, self.serving.features()) };
         let answer = queue(&self.serving, &command, term, Some(self.serving.log.trace_write())).await;
         // A separate task, so that a timeout or cancellation of this call doesn't release `turn` early.
         let answered = tokio::spawn(async move {
@@ -376,7 +377,7 @@ impl Proposer {
 
 /// Builds a plain command for `action`, which is evaluated by the rules of `features`. The command has no retry id, and
 /// therefore needs no log time.
-fn command(action: Action, features: Features) -> Command {
+pub fn undated_command(action: Action, features: Features) -> Command {
     Command { format: FORMAT, feature: features.version(), action: Some(action), ..Command::default() }
 }
 
@@ -384,7 +385,7 @@ fn command(action: Action, features: Features) -> Command {
 /// of a feature version requires that version, so that an older program exits instead of applying the record.
 pub(crate) fn record_command(record: PutSystemRecord) -> Command {
     let recorded = Features::of_record(&record.id).filter(|_| record.kind == SystemKind::Parameter.number());
-    command(Action::PutSystemRecord(record), recorded.unwrap_or(Features::PREVIOUS))
+    undated_command(Action::PutSystemRecord(record), recorded.unwrap_or(Features::PREVIOUS))
 }
 
 /// Whether the retention setting turns off the recording of change stream events. Returns `false` if the setting can't
@@ -404,7 +405,7 @@ pub async fn propose_system(
     limit: Duration,
 ) -> Result<CommandResult, ServiceError> {
     let deadline = Deadline::after(limit);
-    let command = command(action, serving.features());
+    let command = undated_command(action, serving.features());
     let commands = vec![Command { now_ms: serving.now_ms(), skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
     let request = Request { origin: Origin::Member, ..Request::new(term, commands, Grouping::Pipelined) };

@@ -116,11 +116,15 @@ impl Refusal {
         ErrorCode::is_among(self.code, &transient)
     }
 
-    /// Whether the refusal says that the database's tenant is locked or suspended. The retry records of earlier
+    /// Whether the refusal says that the database is damaged, or its tenant locked or suspended. The retry records of earlier
     /// attempts can't be read then.
     pub fn is_lock(&self) -> bool {
-        let locks =
-            [ErrorCode::TenantKeyRevoked, ErrorCode::TenantKeyUnavailable, ErrorCode::TenantSuspended];
+        let locks = [
+            ErrorCode::TenantKeyRevoked,
+            ErrorCode::TenantKeyUnavailable,
+            ErrorCode::TenantSuspended,
+            ErrorCode::DatabaseDamaged,
+        ];
         ErrorCode::is_among(self.code, &locks)
     }
 

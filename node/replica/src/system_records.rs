@@ -86,7 +86,7 @@ pub async fn remove(
 
 /// Returns an otherwise empty `PutSystemRecord` with the condition `expect`. An expected revision of 0 means that the
 /// record must not exist.
-pub(crate) fn with_condition(expect: Expect) -> PutSystemRecord {
+pub fn with_condition(expect: Expect) -> PutSystemRecord {
     PutSystemRecord {
         expected_revision: if let Expect::Revision(revision) = expect { revision } else { 0 },
         unconditional: expect == Expect::Anything,

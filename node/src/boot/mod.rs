@@ -15,7 +15,7 @@
 //! | 11 | open the Raft log, after which the rollback checks of peers are answered | `LogStore` |
 //! | 12 | run the rollback check, and compare restore origins with the peers | [`Peers`], `origin` |
 //! | 13 | increment the incarnation, and load the keys that authenticate members | `Keyring`, `PeerTrust` |
-//! | 14 | replace damaged databases by a peer's copy, and recover the databases | `repair`, `Engine` |
+//! | 14 | replace all databases by a peer's copy if the admin database is damaged, and recover them | `repair`, `Engine` |
 //! | 15, 16 | build Raft, start it, and give the services access to it | `raft` |
 //! | 17 | initialize the replica set, if it is new | `raft` |
 //!
@@ -64,7 +64,7 @@ pub(crate) use data_dir::DataDir;
 pub(crate) use empty_directory::{check_may_be_empty, keep_marker};
 pub use error::BootError;
 pub(crate) use identity_file::IdentityFile;
-pub(crate) use origin::Origin;
+pub(crate) use origin::{Origin, RecoveryStart};
 pub(crate) use ports::Ports;
 pub use rollback_check::RolledBack;
 
@@ -136,7 +136,7 @@ pub(crate) async fn bring_up(
         config.raft.recall_timeout.0,
     );
     peers.ask_majority().await?;
-    Origin::new(&options.data_dir).read()?.compare(&keys.member, &log).await?;
+    Origin::new(&options.data_dir).compare(&keys.member, &log).await?;
     let starts_set = !started && is_first(config) && peers.ask_to_start_set().await?;
     // Step 13. This must follow the rollback check, which compares the peers' records with the previous incarnation. It
     // must precede Raft, whose messages carry the new incarnation to the peers.

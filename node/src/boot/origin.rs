@@ -3,8 +3,9 @@
 //!
 //! ```text
 //! RESTORING        exists while `cofferd restore` writes
-//! RECOVERING       exists while `cofferd recover` writes; has a log index as text
+//! RECOVERING       exists while `cofferd recover` writes; has a `RecoveryStart` as JSON
 //! restored.json    {"format":1,"origin":TEXT,"log_index":N,"store":{"url":URL,…}}; nothing secret in it
+//! peer-stores.json the stores from which the peers were restored, once all of them have answered
 //! ```
 //!
 //! Raft assumes that members with equal log ids have equal data. Members that were restored from different states can
@@ -18,9 +19,11 @@ use std::time::Duration;
 use coffer_backup::RestoreOrigin;
 use coffer_backup::peers::ask_origin;
 use coffer_disk::machine_disk;
+use coffer_proto::internal::v1::{NameOriginResponse, StoreRecord};
 use coffer_proto::v1::BackupStore;
 use coffer_replica::{Member, MemberState};
 use coffer_storage::LogStore;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::BootError;
@@ -28,6 +31,7 @@ use super::BootError;
 const RESTORING: &str = "RESTORING";
 const RECOVERING: &str = "RECOVERING";
 const RESTORED: &str = "restored.json";
+const PEER_STORES: &str = "peer-stores.json";
 
 /// The names that a directory may contain and still count as empty for a restore.
 const IGNORED: [&str; 2] = ["LOCK", "lost+found"];
@@ -51,7 +55,7 @@ pub(crate) struct Restored {
     store: Option<SourceStore>,
 }
 
-/// The fields of a [`BackupStore`] that `cofferd restore` takes from its arguments.
+/// The fields of a [`BackupStore`] that `cofferd restore` takes from its arguments, and the id in that store.
 #[derive(Clone, Serialize, Deserialize)]
 struct SourceStore {
     url: String,
@@ -59,6 +63,36 @@ struct SourceStore {
     region: String,
     profile: String,
     role_arn: String,
+    /// Absent if a release before 0.5.0 has done the restore.
+    #[serde(default)]
+    identity: String,
+}
+
+impl From<StoreRecord> for SourceStore {
+    fn from(StoreRecord { location, identity, .. }: StoreRecord) -> Self {
+        let BackupStore { url, endpoint, region, profile, role_arn, .. } = location.unwrap_or_default();
+        Self { url, endpoint, region, profile, role_arn, identity }
+    }
+}
+
+impl From<SourceStore> for StoreRecord {
+    fn from(SourceStore { url, endpoint, region, profile, role_arn, identity }: SourceStore) -> Self {
+        Self {
+            id: 0,
+            location: Some(BackupStore { url, endpoint, region, profile, role_arn, lock: 0 }),
+            identity,
+        }
+    }
+}
+
+/// What a recovery must remember of the survivor, because the recovery replaces the state that shows it. The default stands for a torn
+/// marker, after which the member only repeats more cleanups.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RecoveryStart {
+    /// The log index of the first cleanup that the survivor has not carried out.
+    pub(crate) first_unfinished_cleanup: u64,
+    /// The survivor's last log index, if the backups have later entries that the recovery gives up.
+    pub(crate) given_up_after: Option<u64>,
 }
 
 /// Reads and writes the files `RESTORING`, `RECOVERING` and `restored.json` in the data directory with this path.
@@ -101,10 +135,9 @@ impl Origin {
         &self,
         origin: &str,
         log_index: u64,
-        store: BackupStore,
+        store: StoreRecord,
     ) -> Result<(), BootError> {
-        let BackupStore { url, endpoint, region, profile, role_arn, .. } = store;
-        let store = Some(SourceStore { url, endpoint, region, profile, role_arn });
+        let store = Some(store.into());
         let text = serde_json::to_vec(&Restored { format: 1, origin: origin.to_owned(), log_index, store })
             .expect("it has only text keys");
         let disk = machine_disk();
@@ -115,23 +148,67 @@ impl Origin {
             .map_err(|error| self.io("be written", error))
     }
 
-    /// Creates the marker `RECOVERING`, which keeps a member from starting on a log that is recovered in part.
-    ///
-    /// The marker stores `first_unfinished_cleanup`, because the recovery replaces the state that this log index was derived from. Returns
-    /// the stored index, which after an interruption is that of the first attempt.
+    /// What the first attempt of an interrupted recovery has found; `None` if no recovery was interrupted.
     ///
     /// # Errors
     /// The disk fails.
-    pub(crate) fn begin_recovery(&self, first_unfinished_cleanup: u64) -> Result<u64, BootError> {
+    pub(crate) fn interrupted_recovery(&self) -> Result<Option<RecoveryStart>, BootError> {
+        let stored = machine_disk()
+            .read(&self.0.join(RECOVERING), MAX_LEN)
+            .map_err(|error| self.io("be read", error))?;
+        Ok(stored.map(|text| serde_json::from_slice(&text).unwrap_or_default()))
+    }
+
+    /// Creates the marker `RECOVERING`, which keeps a member from starting on a log that is recovered in part.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(crate) fn begin_recovery(&self, start: RecoveryStart) -> Result<(), BootError> {
+        if self.interrupted_recovery()? == Some(start) {
+            return Ok(());
+        }
+        self.write(RECOVERING, &start)
+    }
+
+    fn write(&self, name: &str, content: &impl Serialize) -> Result<(), BootError> {
+        let text = serde_json::to_vec(content).expect("it has only text keys");
         let disk = machine_disk();
-        let path = self.0.join(RECOVERING);
-        let stored = disk.read(&path, MAX_LEN).map_err(|error| self.io("be read", error))?;
-        // A torn marker yields a lower index, which only repeats more cleanups.
-        let index =
-            stored.map_or(first_unfinished_cleanup, |text| serde_json::from_slice(&text).unwrap_or(0));
-        let marked =
-            disk.write_synced(&path, index.to_string().as_bytes()).and_then(|()| disk.sync_dir(&self.0));
-        marked.map(|()| index).map_err(|error| self.io("be written", error))
+        let written = disk.write_synced(&self.0.join(name), &text).and_then(|()| disk.sync_dir(&self.0));
+        written.map_err(|error| self.io("be written", error))
+    }
+
+    /// Checks that no peer was restored from another origin than this member, and records the stores from which the peers were restored.
+    /// Waits without a time limit until every peer has answered. Does nothing if this member was not restored, or if its log has grown
+    /// since the restore, which shows that an earlier start has passed this check.
+    ///
+    /// # Errors
+    /// [`BootError::Restore`] if a peer has another origin. Also if the disk fails.
+    pub(crate) async fn compare(&self, member: &Member, log: &LogStore) -> Result<(), BootError> {
+        let restored = self.read()?;
+        if restored.origin.is_empty() || log.last_log_id().is_some_and(|last| last.index > restored.log_index)
+        {
+            return Ok(());
+        }
+        self.write(PEER_STORES, &restored.ask_peers(member).await?)
+    }
+
+    /// The stores that [`Self::compare`] has recorded.
+    ///
+    /// # Errors
+    /// The file is invalid or can't be read.
+    pub(crate) fn stores_of_peers(&self) -> Result<Vec<StoreRecord>, BootError> {
+        let stores: Vec<SourceStore> = self.read_json(PEER_STORES)?;
+        Ok(stores.into_iter().map(StoreRecord::from).collect())
+    }
+
+    /// Reads the file `name`; the default value if the file doesn't exist.
+    fn read_json<T: Default + DeserializeOwned>(&self, name: &str) -> Result<T, BootError> {
+        let path = self.0.join(name);
+        let Some(bytes) = machine_disk().read(&path, MAX_LEN).map_err(|error| self.io("be read", error))?
+        else {
+            return Ok(T::default());
+        };
+        serde_json::from_slice(&bytes).map_err(|error| BootError::Identity { path, why: error.to_string() })
     }
 
     /// Removes the marker `RECOVERING`. All changes of the recovery must be durable.
@@ -170,12 +247,7 @@ impl Origin {
                 self.0.display()
             )));
         }
-        let path = self.0.join(RESTORED);
-        let Some(bytes) = machine_disk().read(&path, MAX_LEN).map_err(|error| self.io("be read", error))?
-        else {
-            return Ok(Restored::default());
-        };
-        serde_json::from_slice(&bytes).map_err(|error| BootError::Identity { path, why: error.to_string() })
+        self.read_json(RESTORED)
     }
 
     /// Builds the error for a failed operation on the directory. `what` completes "can't", as in "be read".
@@ -187,40 +259,32 @@ impl Origin {
 impl Restored {
     /// What the member's backups and its ledger of places need to know about the restore.
     pub(crate) fn into_origin(self) -> RestoreOrigin {
-        let store = self.store.map(|SourceStore { url, endpoint, region, profile, role_arn }| BackupStore {
-            url,
-            endpoint,
-            region,
-            profile,
-            role_arn,
-            lock: 0,
-        });
-        RestoreOrigin { text: self.origin, store }
+        RestoreOrigin {
+            text: self.origin,
+            store: self.store.map(StoreRecord::from),
+            ..RestoreOrigin::default()
+        }
     }
 
-    /// Checks that no peer was restored from another origin than this member, and waits without a time limit until
-    /// every peer has answered. Does nothing if this member was not restored, or if its log has grown since the
-    /// restore, which shows that an earlier start has passed this check.
-    ///
-    /// # Errors
-    /// [`BootError::Restore`] if a peer has another origin.
-    pub(crate) async fn compare(&self, member: &Member, log: &LogStore) -> Result<(), BootError> {
-        if self.origin.is_empty() || log.last_log_id().is_some_and(|last| last.index > self.log_index) {
-            return Ok(());
-        }
+    /// Waits until every peer has confirmed this origin, and returns the stores from which the peers were restored.
+    async fn ask_peers(&self, member: &Member) -> Result<Vec<SourceStore>, BootError> {
+        let mut stores = Vec::new();
         let mut silent = member.peers();
         loop {
             for peer in silent.keys().copied().collect::<Vec<_>>() {
-                let Ok(origin) = ask_origin(member, peer).await else { continue };
+                let Ok(NameOriginResponse { origin, store }) = ask_origin(member, peer).await else {
+                    continue;
+                };
                 if !origin.is_empty() && origin != self.origin {
                     let own = &self.origin;
                     return Err(BootError::Restore(format!(
                         "this member is a restore of {own}, but member {peer} of {origin}"
                     )));
                 }
+                stores.extend(store.map(SourceStore::from));
                 silent.remove(&peer);
             }
-            let Some((peer, address)) = silent.first_key_value() else { return Ok(()) };
+            let Some((peer, address)) = silent.first_key_value() else { return Ok(stores) };
             let reason = format!(
                 "waiting for member {peer} at {address}: a restored replica set starts when all its members have responded"
             );
@@ -238,14 +302,16 @@ mod tests {
     fn an_interrupted_recovery_blocks_the_start_and_keeps_the_index_of_its_first_attempt() {
         let directory = tempfile::tempdir().unwrap();
         let origin = Origin::new(directory.path());
-        assert_eq!(origin.begin_recovery(40).unwrap(), 40);
+        assert_eq!(origin.interrupted_recovery().unwrap(), None);
+        let start = RecoveryStart { first_unfinished_cleanup: 40, given_up_after: Some(50) };
+        origin.begin_recovery(start).unwrap();
         let refusal = origin.read().map(drop).unwrap_err().to_string();
         assert!(refusal.contains("run `cofferd recover --make-new-set` again"), "{refusal}");
         origin.check_restore_has_ended().unwrap();
-        assert_eq!(origin.begin_recovery(90).unwrap(), 40);
+        assert_eq!(origin.interrupted_recovery().unwrap(), Some(start));
 
         fs::write(directory.path().join(RECOVERING), [0, 0]).unwrap();
-        assert_eq!(origin.begin_recovery(90).unwrap(), 0);
+        assert_eq!(origin.interrupted_recovery().unwrap(), Some(RecoveryStart::default()));
         origin.end_recovery().unwrap();
         origin.read().unwrap();
     }

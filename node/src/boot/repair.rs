@@ -1,5 +1,5 @@
-//! Step 14 of the boot: recovers the databases. If an earlier run has found damage in a database that belongs to no tenant, all databases are
-//! first replaced by a peer's copy.
+//! Step 14 of the boot: recovers the databases. If an earlier run has found damage in the admin database, all databases are first
+//! replaced by a peer's copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{BootError, blocking};
 
-/// How long the member waits for a peer that can send a copy. The member then starts with its damaged databases, if they open at all, because
+/// How long the member waits for a peer that can send a copy. The member then starts with its damaged admin database, if that opens at all, because
 /// its vote may be what the replica set lacks.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -36,7 +36,7 @@ pub(super) async fn recover_databases(
     log: &LogStore,
 ) -> Result<(Arc<Engine>, Option<String>), BootError> {
     let is_repairable =
-        || !keys.member.peers().is_empty() && !DamageRecord::read(options, keyring).damaged().is_empty();
+        || !keys.member.peers().is_empty() && DamageRecord::read(options, keyring).cause().is_some();
     let repair = match is_repairable() {
         true => Some(replace_databases(keys, options, keyring, log).await),
         false => None,
@@ -74,7 +74,7 @@ async fn replace_databases(
         for peer in peers.clone() {
             keys.enter(
                 MemberState::Recovering,
-                format!("a database is damaged: fetching a copy of all from member {peer}"),
+                format!("the admin database is damaged: fetching a copy of all databases from member {peer}"),
             );
             let began = Instant::now();
             let copied = request_copy(member, peer, &replacement).await;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use coffer_keys::tenants::ScrubPolicy;
+use coffer_keys::repair::ScrubPolicy;
 use coffer_replica::Span;
 use serde::{Deserialize, Serialize};
 

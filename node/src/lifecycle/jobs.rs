@@ -37,7 +37,7 @@ pub(super) fn start_serving(
     monitor::start(jobs, &backups.commands.monitor);
     coffer_commands::tenants::end_work_of_locked(jobs, &backups.commands, serving);
     tenants::start_supervision(keys, serving, config.health.policy());
-    tenants::keep_healthy(jobs, keys, serving, config.storage.scrub_policy());
+    coffer_keys::repair::keep_healthy(jobs, keys, serving, config.storage.scrub_policy());
     tenants::recheck_idle(jobs, keys, serving, config.health.policy().interval);
     coffer_backup::start_jobs(jobs, backups, serving);
     leader::lead(rotator.clone(), backups.clone(), serving.clone(), config);

@@ -30,7 +30,7 @@ enum End {
     Asked,
     /// Encryption is being turned on or off, which only the next start can carry out.
     Restart,
-    /// A database is damaged, which only the next start can repair.
+    /// The admin database is damaged, which only the next start can repair.
     Repair,
     /// A peer has shown that this member must not take part in the replica set.
     Expelled(Expulsion),
@@ -100,10 +100,7 @@ pub(super) async fn serve(
         // Damage that has stopped the log needs no supervisor either, unless a repair has just failed.
         End::Failed(_) => {
             let record = engine.databases().damage_record();
-            !has_tried_repair
-                && !member.peers().is_empty()
-                && !record.damaged().is_empty()
-                && record.is_saved()
+            !has_tried_repair && !member.peers().is_empty() && record.cause().is_some() && record.is_saved()
         }
         End::Asked | End::Expelled(_) | End::KeyLingers(_) | End::Revoked(_) => false,
     };
@@ -114,7 +111,7 @@ pub(super) async fn serve(
     let reason = match end {
         End::Asked => "stopping on request".to_owned(),
         End::Restart => "restarting to rebuild the data".to_owned(),
-        End::Repair => "restarting to repair a damaged database".to_owned(),
+        End::Repair => "restarting to repair the admin database".to_owned(),
         End::Expelled(expulsion) => expulsion.to_string(),
         End::Failed(reason) | End::KeyLingers(reason) | End::Revoked(reason) => reason,
     };

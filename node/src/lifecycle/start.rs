@@ -189,6 +189,11 @@ impl StartedMember<'_> {
             expulsion = rotator.member.expelled() => Err(EarlyEnd::Failed(expulsion.into())),
             () = stop_requested(&mut stop) => Err(EarlyEnd::Asked),
         };
+        let booted = booted.and_then(|running| {
+            let stores = Origin::new(self.data_dir.path()).stores_of_peers().map_err(EarlyEnd::Failed)?;
+            self.backups.origin.stores_of_peers.get_or_init(|| stores);
+            Ok(running)
+        });
         match booted {
             Ok(running) => serve(self, running, revocation, &mut stop).await,
             Err(end) => self.stop_early(end).await,

@@ -7,7 +7,8 @@ use coffer_commands::{COMMAND_SECONDS, COMMANDS};
 use coffer_front::grpc::{FORWARDED_CALLS, REQUEST_SECONDS, REQUESTS};
 use coffer_keys::alerts::ALERTS_RAISED;
 use coffer_keys::cmk::KMS_PROBES;
-use coffer_keys::tenants::{SCRUBBED_BYTES, TENANT_PROBES, TENANT_REPAIRS};
+use coffer_keys::repair::{DATABASE_REPAIRS, SCRUBBED_BYTES, TENANT_REPAIRS};
+use coffer_keys::tenants::TENANT_PROBES;
 use coffer_replica::jobs::JOB_FAILURES;
 use coffer_replica::transport::{SNAPSHOTS_RECEIVED, SNAPSHOTS_SENT};
 use coffer_replica::{QUEUE_REFUSED, VALIDATION_WARNINGS, WRITE_PAUSES};
@@ -19,7 +20,7 @@ use coffer_storage::write_stages::{
 use super::{CHECKPOINTS, DISK_SYNCS, DISK_WRITTEN_BYTES, LOG_LINES_DROPPED};
 
 /// Every counter and what it says.
-pub(super) const COUNTERS: [(&str, &str); 27] = [
+pub(super) const COUNTERS: [(&str, &str); 28] = [
     (SLOW_OPERATIONS, "Operations that took at least log.slow_operation"),
     (REQUESTS, "Calls that were answered, by method and outcome"),
     (FORWARDED_CALLS, "Calls that this member has tried to forward to the leader, by outcome"),
@@ -33,7 +34,8 @@ pub(super) const COUNTERS: [(&str, &str); 27] = [
     (KMS_PROBES, "Probes of the customer key, by verdict"),
     (TENANT_PROBES, "Probes of the keys of tenants, by verdict"),
     (TENANT_REPAIRS, "Attempts to repair a tenant's database from other members, by outcome"),
-    (SCRUBBED_BYTES, "Bytes of tenants' files that the scrub has read"),
+    (DATABASE_REPAIRS, "Attempts to repair a database without a tenant from other members, by outcome"),
+    (SCRUBBED_BYTES, "Bytes of files that the scrub has read"),
     (ALERTS_RAISED, "Alerts that were raised on this member, by kind"),
     (LOG_LINES_DROPPED, "Lines of the log that were dropped, because standard error did not take them"),
     (JOB_FAILURES, "Failed steps of background jobs, by job"),

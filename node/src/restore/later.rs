@@ -1,5 +1,5 @@
-//! What a restore of the whole replica set takes from the latest state in the backups: the ledger of places, the erasures that were ordered
-//! since the restored moment, and the progress of cleanups.
+//! What a replica set takes from the latest state in the backups when it goes back in time, by a restore or by a recovery that gives up
+//! later entries: the tenants' keys, conversions and erasures. [`carry_over`] is the one procedure of both commands.
 //!
 //! Invariant: the result depends only on the store, and never on a clock, so all members get the same records.
 
@@ -7,69 +7,67 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use coffer_archive::{Catalog, Cmks, Target};
-use coffer_backup::ledger::{self, Ledger, stable_hash};
-use coffer_backup::{BackupError, Replayed, Scratch, replay};
+use coffer_archive::{Catalog, Chain, Cmks, Target};
+use coffer_backup::ledger::{self, Ledger};
+use coffer_backup::{BackupError, HistoricId, History, Replayed, Scratch, replay};
 use coffer_keyring::DatabaseId;
 use coffer_keys::rotation::read_backups;
 use coffer_keys::tenants::store::has_erasure_begun;
 use coffer_proto::internal::v1::{BackupRecord, PredecessorConversions, TenantPolicyRecord, TenantRecord};
-use coffer_storage::{Restoration, SystemKind, TenantRecords};
-use coffer_tenancy::{PastTenant, inherit_cleanup};
+use coffer_storage::{Amendments, Engine, SystemKind, TenantRecords};
+use coffer_tenancy::PastTenant;
 use prost::Message;
 
 use super::RestoreError;
 use super::source::warn;
-use super::tenants::{Conversion, newest_wrap, tombstone};
+use super::tenants::{Changes, Conversion, Erasures, bring_up_to_date, newest_wrap, tombstone};
 
 /// The records of the backed-up replica set in one of its states.
 #[derive(Clone)]
 pub(super) struct Records {
     tenants: Arc<TenantRecords>,
-    ledger: Ledger,
+    pub(super) ledger: Ledger,
     /// The value of the record with the sign-up rule and the key that signs receipts.
     policy: Option<Vec<u8>>,
     /// The stores and chains of backups.
-    backups: BackupRecord,
+    pub(super) backups: BackupRecord,
     /// By id, the records with the keys of those tenants that have converted a database, as the last chain has them.
     wraps: BTreeMap<u64, TenantRecord>,
 }
 
 impl Records {
-    /// The records of `replica_set` as `restoration` has replayed them, without the changes that the restore makes.
-    pub(super) fn of(
-        restoration: &Restoration,
-        replica_set: &str,
-        state: &Replayed,
-    ) -> Result<Self, BackupError> {
-        let system = restoration.engine().system();
+    /// The records of `replica_set` in the state of `engine`, whose last entry is dated `time_ms`.
+    pub(super) fn of(engine: &Engine, replica_set: &str, time_ms: i64) -> Result<Self, BackupError> {
+        let system = engine.system();
         Ok(Self {
             tenants: system.tenants()?,
-            ledger: ledger::read_restored(restoration, replica_set, state.time_ms)?,
+            ledger: ledger::read_restored(engine, replica_set, time_ms)?,
             policy: system.record(SystemKind::TenantPolicy, "")?.map(|record| record.value.to_vec()),
-            backups: read_backups(restoration.engine())?.0,
+            backups: read_backups(engine)?.0,
             wraps: BTreeMap::new(),
         })
     }
 
-    /// The records at the end of the backups. Restores only the admin database, into a temporary directory below `parent`.
+    /// The records at the end of the backups, which are these records unless the backups go beyond the entry with the given term and
+    /// index. Restores only the admin database, into a temporary directory below `parent`.
     ///
     /// Returns `None`, with a warning, if the latest state can't be read. Damage there may be why an earlier moment is being restored.
     pub(super) fn latest(
         &self,
         catalog: &Catalog,
         cmks: &Cmks,
-        restored_index: u64,
+        (term, index): (u64, u64),
         parent: &Path,
     ) -> Option<Self> {
         let read = || {
             let plan = catalog.plan(Target::Latest)?;
             let mut latest = self.clone();
-            if plan.to_index > restored_index {
+            // After a recovery without the backups, the latest state can have a lower index.
+            if plan.to_index > index || plan.backup.term > term {
                 let scratch = Scratch::new(parent)?;
                 let chain = plan.chain.open(cmks)?;
                 let state = replay(&plan, &chain, &scratch.restoration, |_, _, _| false, |_| Ok(()))?;
-                latest = Self::of(&scratch.restoration, self.ledger.replica_set(), &state)?;
+                latest = Self::of(scratch.restoration.engine(), self.ledger.replica_set(), state.time_ms)?;
                 for (tenant, _) in
                     latest.tenants.all().filter(|(tenant, _)| !tenant.converted_databases.is_empty())
                 {
@@ -92,18 +90,8 @@ impl Records {
         read().inspect_err(warn_of).ok()
     }
 
-    /// The databases that tenants have converted up to this state, apart from those of tenants whose erasure has begun.
-    pub(super) fn conversions(&self) -> BTreeMap<DatabaseId, Conversion<'_>> {
-        let mut conversions = BTreeMap::new();
-        for (tenant, _) in self.tenants.all().filter(|(tenant, _)| !has_erasure_begun(tenant)) {
-            let conversion = Conversion { tenant_id: tenant.id, wrap: self.wraps.get(&tenant.id) };
-            conversions.extend(tenant.converted_databases.iter().map(|id| (DatabaseId(*id), conversion)));
-        }
-        conversions
-    }
-
     /// The record that `tenant` has in this state. A removed tenant's record may have been moved to another name.
-    fn tenant<'a>(&'a self, tenant: &'a TenantRecord) -> Option<PastTenant<'a>> {
+    pub(super) fn tenant<'a>(&'a self, tenant: &'a TenantRecord) -> Option<PastTenant<'a>> {
         let mut same_name = self.tenants.ever_named(TenantRecords::original_name(&tenant.name));
         same_name
             .find(|(record, _)| record.id == tenant.id)
@@ -111,85 +99,88 @@ impl Records {
     }
 }
 
-/// Gives the restored replica set its ledger, and its tenants their erasures and cleanups. Adds the databases that must not come back to
-/// those that `state` lacks. Returns a number that differs where the results differ.
-pub(super) fn carry_over(
-    restoration: &mut Restoration,
-    state: &mut Replayed,
-    restored: &Records,
-    latest: Option<&Records>,
-) -> Result<u64, RestoreError> {
-    let mut fingerprint = 0u64;
-    let mut note = |bytes: Vec<u8>| fingerprint = fingerprint.wrapping_add(stable_hash(bytes));
+/// The records at the end of the backups, and what their ids of databases mean to the replica set that goes back in time.
+#[derive(Clone, Copy)]
+pub(super) struct Latest<'a> {
+    pub(super) records: &'a Records,
+    pub(super) history: &'a History,
+}
 
-    let newest = latest.unwrap_or(restored);
-    let mut newest_ledger = newest.ledger.clone();
-    newest_ledger.add_later_places(&newest.backups);
-    for place in newest_ledger.inherited(&restored.ledger, state.index, state.time_ms) {
-        ledger::put_restored(restoration, &place);
-        note(place.encode_to_vec());
+impl<'a> Latest<'a> {
+    /// The databases of the earlier state that `tenant` has converted by the end of the backups.
+    fn converted_by(self, tenant: &'a TenantRecord) -> impl Iterator<Item = DatabaseId> {
+        tenant.converted_databases.iter().filter_map(|id| self.history.identify(*id).live())
     }
+
+    /// The databases of the earlier state that tenants have converted, apart from those of tenants whose erasure has begun.
+    fn conversions(self) -> BTreeMap<DatabaseId, Conversion<'a>> {
+        let mut conversions = BTreeMap::new();
+        for (tenant, _) in self.records.tenants.all().filter(|(tenant, _)| !has_erasure_begun(tenant)) {
+            let conversion = Conversion { tenant_id: tenant.id, wrap: self.records.wraps.get(&tenant.id) };
+            conversions.extend(self.converted_by(tenant).map(|id| (id, conversion)));
+        }
+        conversions
+    }
+
+    /// The databases of `engine` that are no tenant's there, and were erased with a tenant afterwards.
+    fn erased_conversions(self, engine: &Engine) -> Vec<DatabaseId> {
+        let databases = engine.databases();
+        let erased = self.records.tenants.all().filter(|(tenant, _)| has_erasure_begun(tenant));
+        let converted = erased.flat_map(|(tenant, _)| self.converted_by(tenant));
+        converted.filter(|id| databases.name(*id).is_some() && databases.tenant_of(*id).is_none()).collect()
+    }
+}
+
+/// The earlier state to which a replica set goes back.
+pub(super) struct Earlier<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) records: &'a Records,
+    /// [`carry_over`] adds the databases that must not come back to those that this state lacks.
+    pub(super) state: &'a mut Replayed,
+}
+
+/// Gives the tenants of the `earlier` state their newest keys from `chain`, and their later conversions and erasures. `erasures` are those
+/// that `chain` has notes of. Without the `latest` state, the erasures that have not reached `chain` are unknown.
+pub(super) fn carry_over(
+    Earlier { engine, records, state }: Earlier<'_>,
+    (chain, erasures): (&Chain, &Erasures),
+    latest: Option<Latest<'_>>,
+) -> Result<(Amendments, Changes), RestoreError> {
+    let mut amendments = Amendments::new(engine)?;
+    let conversions = latest.map(Latest::conversions).unwrap_or_default();
+    let mut changes = bring_up_to_date(chain, erasures, conversions, (engine, &mut amendments), state)?;
     if let Some(latest) = latest {
-        leave_out_erased_conversions(restoration, state, latest);
-        add_later_tenants(restoration, state, latest)?;
-        if let Some(policy) = policy_with_later_receipt_key(restored, latest) {
-            restoration.put_policy_record(String::new(), policy);
-            note(b"with the later key for receipts".to_vec());
+        changes.erased.extend(latest.erased_conversions(engine));
+        state.lacking.extend(&changes.erased);
+        add_later_tenants(&mut amendments, state, latest.records);
+        if let Some(policy) = policy_with_later_receipt_key(records, latest.records) {
+            amendments.put_policy_record(String::new(), policy);
+            changes.stamp.push_str(", with the later key for receipts");
         }
     }
-    for (tenant, _) in restoration.tenants()?.all() {
-        let at_restored_moment = restored.tenant(tenant);
-        let at_end = latest.and_then(|latest| latest.tenant(tenant));
+    let last_shared_index = latest.map_or(state.index, |latest| latest.history.last_shared_index());
+    for (tenant, _) in amendments.tenants().all() {
+        let at_end = latest.and_then(|latest| latest.records.tenant(tenant)).map(|past| past.record);
         let mut tenant = tenant.clone();
-        adopt_erasure(&mut tenant, at_end.map(|past| past.record));
-        inherit_cleanup(&mut tenant, at_restored_moment, at_end, state.time_ms);
-        adopt_conversions(
-            &mut tenant,
-            at_end.map(|past| past.record),
-            restored.ledger.replica_set(),
-            state.index,
-        );
-        // The restored replica set uses the later log indexes again.
-        tenant.created_index = tenant.created_index.min(state.index);
-        // The fingerprint is stored without encryption, so it must not depend on the tenant's key.
-        let TenantRecord { id, erasure, cleanup, is_suspended, predecessor_conversions, .. } = tenant.clone();
-        let changed = TenantRecord {
-            id,
-            erasure,
-            cleanup,
-            is_suspended,
-            predecessor_conversions,
-            ..TenantRecord::default()
-        };
-        note(changed.encode_to_vec());
-        restoration.put_tenant(tenant)?;
+        adopt_erasure(&mut tenant, at_end);
+        if let Some((at_end, latest)) = at_end.zip(latest) {
+            adopt_conversions(&mut tenant, at_end, records.ledger.replica_set(), latest.history);
+        }
+        // The replica set uses the later log indexes again.
+        tenant.created_index = tenant.created_index.min(last_shared_index);
+        amendments.put_tenant(tenant);
     }
-    Ok(fingerprint)
+    Ok((amendments, changes))
 }
 
-/// Leaves out the databases that were no tenant's at the restored moment, and were erased with a tenant afterwards.
-fn leave_out_erased_conversions(restoration: &Restoration, state: &mut Replayed, latest: &Records) {
-    let databases = restoration.engine().databases();
-    for (tenant, _) in latest.tenants.all().filter(|(tenant, _)| has_erasure_begun(tenant)) {
-        let converted = tenant.converted_databases.iter().map(|id| DatabaseId(*id));
-        state.lacking.extend(
-            converted.filter(|id| databases.name(*id).is_some() && databases.tenant_of(*id).is_none()),
-        );
-    }
-}
-
-/// Adds the tenants that were created after the restored moment, as removed tenants. The restored replica set has none of their data, but
-/// must be able to erase them in the predecessor's backups. Their names are free, unless their erasure was ordered.
-fn add_later_tenants(
-    restoration: &mut Restoration,
-    state: &Replayed,
-    latest: &Records,
-) -> Result<(), RestoreError> {
+/// Adds the tenants that were created after the earlier `state`, as removed tenants. The replica set has none of their data, but must be
+/// able to erase them in the old backups. Their names are free, unless their erasure was ordered.
+fn add_later_tenants(amendments: &mut Amendments, state: &Replayed, latest: &Records) {
     let mut unerased = Vec::new();
     for (tenant, _) in
         latest.tenants.all().filter(|(tenant, _)| tenant.key_version > 0 || tenant.erasure.is_some())
     {
-        let restored = restoration.tenants()?;
+        let restored = amendments.tenants();
         let name = TenantRecords::original_name(&tenant.name);
         if restored.ever_named(name).any(|(known, _)| known.id == tenant.id) {
             continue;
@@ -204,6 +195,8 @@ fn add_later_tenants(
             link_digest: Default::default(),
             is_converting: false,
             is_returning: false,
+            // `adopt_conversions` adds the ids that mean the same databases in the earlier state.
+            converted_databases: Vec::new(),
             ..tenant.clone()
         };
         let Some(mut record) = tombstone(&restored, &removed) else { continue };
@@ -213,7 +206,7 @@ fn add_later_tenants(
             record.released_ms = now_ms;
             unerased.push(record.name.clone());
         }
-        restoration.put_tenant(record)?;
+        amendments.put_tenant(record);
     }
     if let Some(example) = unerased.first() {
         warn(format!(
@@ -222,25 +215,23 @@ fn add_later_tenants(
             unerased.len()
         ));
     }
-    Ok(())
 }
 
-/// Gives `tenant` the converted databases that its `latest` record lists, so that cleanups find them in the backups of `predecessor`.
-///
-/// The id of a database is a log index, and the restored replica set uses the indexes after `restored_index` again.
-fn adopt_conversions(
-    tenant: &mut TenantRecord,
-    latest: Option<&TenantRecord>,
-    predecessor: &str,
-    restored_index: u64,
-) {
-    let later_ids = latest.iter().flat_map(|latest| &latest.converted_databases);
-    let ids = BTreeSet::from_iter(tenant.converted_databases.iter().chain(later_ids).copied());
-    let (shared, databases): (Vec<_>, Vec<_>) = ids.into_iter().partition(|id| *id <= restored_index);
-    tenant.converted_databases = shared;
+/// Gives `tenant` the converted databases that its `latest` record lists, so that cleanups find them in the backups of `predecessor`. A
+/// cleanup finds those of an abandoned `history` in that history's own chains.
+fn adopt_conversions(tenant: &mut TenantRecord, latest: &TenantRecord, predecessor: &str, history: &History) {
+    let mut shared = BTreeSet::from_iter(tenant.converted_databases.iter().copied());
+    let mut databases = Vec::new();
+    for id in &latest.converted_databases {
+        match history.identify(*id) {
+            HistoricId::Live(id) => drop(shared.insert(id.0)),
+            HistoricId::Predecessor(id) => databases.push(id),
+            HistoricId::Lost { .. } => {}
+        }
+    }
+    tenant.converted_databases = shared.into_iter().collect();
     if !databases.is_empty() {
-        let converted_ms =
-            latest.filter(|latest| !latest.is_converting).map_or(0, |latest| latest.converted_ms);
+        let converted_ms = if latest.is_converting { 0 } else { latest.converted_ms };
         let replica_set = predecessor.to_owned();
         tenant.predecessor_conversions.push(PredecessorConversions { replica_set, databases, converted_ms });
     }

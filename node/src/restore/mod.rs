@@ -32,24 +32,30 @@ enum RestoreError {
     #[error(transparent)]
     Boot(#[from] BootError),
     #[error(transparent)]
-    Backup(#[from] BackupError),
+    Backup(BackupError),
     #[error("the customer key has not unsealed the data directory: {reason}")]
     Sealed { reason: String, is_denied: bool },
     #[error("can't write the output: {0}")]
     Output(#[from] io::Error),
 }
 
-impl From<ArchiveError> for RestoreError {
-    fn from(error: ArchiveError) -> Self {
+impl From<BackupError> for RestoreError {
+    fn from(error: BackupError) -> Self {
         match &error {
-            ArchiveError::Unaccepted(None) => Self::Usage(format!(
+            BackupError::Archive(ArchiveError::Unaccepted(None)) => Self::Usage(format!(
                 "{error}, so anybody who can write to the store could have made it: if you trust it, add --accept-unencrypted"
             )),
-            ArchiveError::Unaccepted(Some(cmk)) => {
+            BackupError::Archive(ArchiveError::Unaccepted(Some(cmk))) => {
                 Self::Usage(format!("{error}: if that key is yours, add --cmk {cmk}"))
             }
-            _ => Self::Backup(error.into()),
+            _ => Self::Backup(error),
         }
+    }
+}
+
+impl From<ArchiveError> for RestoreError {
+    fn from(error: ArchiveError) -> Self {
+        BackupError::from(error).into()
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a restore of the whole replica set takes from later than its moment: the tenants' newest keys, their conversions, and their
+//! What a restore of the whole replica set, or a recovery that gives up entries, takes from later than its moment: the tenants' newest keys, their conversions, and their
 //! erasures. Going back in time must undo none of these.
 //!
 //! Invariant: the result depends only on the chain and on which tenants' keys work, so all members get the same records.
@@ -13,7 +13,7 @@ use coffer_keyring::{DatabaseId, MemberId, TenantId, TenantKey};
 use coffer_keys::cmk::EncryptionSection;
 use coffer_keys::tenants::{store, unwrap_key};
 use coffer_proto::internal::v1::{ErasedTenant, TenantRecord};
-use coffer_storage::{Restoration, TenantRecords};
+use coffer_storage::{Amendments, Engine, TenantRecords};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -21,6 +21,7 @@ use super::RestoreError;
 use super::source::warn;
 
 /// The erasures that a chain has notes of.
+#[derive(Default)]
 pub(super) struct Erasures {
     notes: Vec<ErasedTenant>,
     databases: BTreeSet<DatabaseId>,
@@ -34,7 +35,7 @@ pub(super) struct Changes {
     /// The databases of erased tenants.
     pub(super) erased: BTreeSet<DatabaseId>,
     /// Converted databases whose tenant has no place among the restored ones.
-    homeless: BTreeSet<DatabaseId>,
+    pub(super) homeless: BTreeSet<DatabaseId>,
 }
 
 /// The tenant that has converted a database by the end of the backups.
@@ -113,56 +114,58 @@ pub(super) fn bring_up_to_date(
     chain: &Chain,
     erasures: &Erasures,
     mut conversions: BTreeMap<DatabaseId, Conversion<'_>>,
-    restoration: &mut Restoration,
+    (engine, amendments): (&Engine, &mut Amendments),
     state: &mut Replayed,
 ) -> Result<Changes, RestoreError> {
+    let last_index = state.index;
+    let lacking = &mut state.lacking;
     let mut changes = Changes::default();
-    let wraps = chain.newer_wraps(restoration.tenants()?.all())?;
+    let wraps = chain.newer_wraps(amendments.tenants().all())?;
     for problem in &wraps.problems {
         warn(format!("a tenant may need a former key, or an older version of its key: {problem}"));
     }
     changes.stamp.extend(wraps.fingerprint().map(|wraps| format!(", with the tenants' keys {wraps:016x}")));
-    wraps.records.into_iter().try_for_each(|tenant| restoration.put_tenant(tenant))?;
+    wraps.records.into_iter().for_each(|tenant| amendments.put_tenant(tenant));
 
-    let existing = BTreeSet::from_iter(restoration.engine().databases().ids());
+    let existing = BTreeSet::from_iter(engine.databases().ids());
     changes.erased.extend(erasures.databases.intersection(&existing));
     for erased in erasures.notes.iter().filter_map(|note| note.record.as_ref()) {
-        changes.erased.extend(
-            restoration.engine().tenants().databases(TenantId(erased.id)).into_iter().map(|(_, id)| id),
-        );
-        if let Some(tombstone) = tombstone(&restoration.tenants()?, erased) {
+        changes.erased.extend(engine.tenants().databases(TenantId(erased.id)).into_iter().map(|(_, id)| id));
+        if let Some(tombstone) = tombstone(&amendments.tenants(), erased) {
             changes.stamp.push_str(&format!(", without the tenant {}", TenantId(erased.id)));
-            restoration.put_tenant(tombstone)?;
+            amendments.put_tenant(without_later_ids(tombstone, last_index));
         }
     }
-    state.lacking.extend(&changes.erased);
+    lacking.extend(&changes.erased);
 
     for id in chain.converted_databases()? {
         let tenant_id = chain.converter_of(id)?.unwrap_or_default();
         conversions.entry(DatabaseId(id)).or_insert(Conversion { tenant_id, wrap: None });
     }
     for (id, Conversion { tenant_id, wrap }) in conversions {
-        let databases = restoration.engine().databases();
+        let databases = engine.databases();
         let Some(name) =
-            databases.name(id).filter(|_| !state.lacking.contains(&id) && databases.tenant_of(id).is_none())
+            databases.name(id).filter(|_| !lacking.contains(&id) && databases.tenant_of(id).is_none())
         else {
             continue;
         };
-        let tenants = restoration.tenants()?;
-        let known = tenants.with_id(tenant_id).map(|(known, _)| known).or(wrap);
-        let owner = known.map_or_else(|| newest_wrap(chain, tenant_id), |known| Ok(Some(known.clone())))?;
+        let tenants = amendments.tenants();
+        let owner = match (tenants.with_id(tenant_id), wrap) {
+            (Some((known, _)), _) => Some(known.clone()),
+            (None, Some(wrap)) => Some(without_later_ids(wrap.clone(), last_index)),
+            (None, None) => newest_wrap(chain, tenant_id)?.map(|wrap| without_later_ids(wrap, last_index)),
+        };
         match owner.and_then(|owner| with_database(&tenants, owner, name)) {
-            Some(owner) => restoration.put_tenant(owner)?,
+            Some(owner) => amendments.put_tenant(owner),
             None => drop(changes.homeless.insert(id)),
         }
     }
-    state.lacking.extend(&changes.homeless);
+    lacking.extend(&changes.homeless);
 
-    for (tenant, _) in restoration.tenants()?.all() {
+    for (tenant, _) in amendments.tenants().all() {
         if wraps.lacking.contains(&tenant.id) && !tenant.is_removed {
             warn(format!("the store has no key of the tenant {}, which stays locked", tenant.name));
         }
-        restoration.put_tenant(without_unfinished_return(tenant.clone()))?;
     }
     Ok(changes)
 }
@@ -195,6 +198,14 @@ pub(super) fn tombstone(restored: &TenantRecords, erased: &TenantRecord) -> Opti
     Some(tombstone)
 }
 
+/// Takes the ids out of a later record of a tenant that were given after the log index `last_index`. The replica set will give those
+/// ids to other databases.
+fn without_later_ids(mut tenant: TenantRecord, last_index: u64) -> TenantRecord {
+    tenant.converted_databases.retain(|id| *id <= last_index);
+    tenant.copy_databases.retain(|id| *id <= last_index);
+    tenant
+}
+
 /// A tenant as it must be to convert the database `name` again. `None` if another tenant is in its way.
 fn with_database(restored: &TenantRecords, mut tenant: TenantRecord, name: String) -> Option<TenantRecord> {
     if tenant.is_removed || restored.named(&tenant.name).is_some_and(|(known, _)| known.id != tenant.id) {
@@ -211,7 +222,7 @@ fn with_database(restored: &TenantRecords, mut tenant: TenantRecord, name: Strin
 }
 
 /// Ends the restore of a removed tenant, which had not brought the tenant's databases back at the restored moment.
-fn without_unfinished_return(mut tenant: TenantRecord) -> TenantRecord {
+pub(super) fn without_unfinished_return(mut tenant: TenantRecord) -> TenantRecord {
     if std::mem::take(&mut tenant.is_returning) {
         warn(format!(
             "the tenant {} was being restored after its removal, and is suspended without its data",

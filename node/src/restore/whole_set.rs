@@ -8,14 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use coffer_archive::{ArchiveError, Manifest, RestorePlan, hidden_text, time_text};
-use coffer_backup::replay;
+use coffer_backup::ledger::{self, stable_hash};
+use coffer_backup::{History, replay};
 use coffer_keyring::kms::KmsErrorClass;
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, UnsealError};
-use coffer_storage::Restoration;
+use coffer_proto::internal::v1::{StoreRecord, TenantRecord};
 use coffer_storage::raft::{Membership, Node};
+use coffer_storage::{Amendments, Restoration};
+use coffer_tenancy::inherit_cleanup;
+use prost::Message;
 
 use super::RestoreError;
-use super::later::{self, Records};
+use super::later::{Earlier, Latest, Records, carry_over};
 use super::source::{self, Source};
 use super::tenants::{self, Erasures};
 use super::waiting::read_source;
@@ -34,7 +38,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
                 .to_owned(),
         ));
     }
-    let Source { cluster: source, catalog, location, .. } =
+    let Source { cluster: source, catalog, location, store } =
         read_source(&args.from, &args.source, &config.encryption)?;
     if source == cluster {
         return Err(RestoreError::Usage(format!(
@@ -42,6 +46,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
              create a new one with `cofferd init`"
         )));
     }
+    let identity = store.ids(&source)?.pop().unwrap_or_default();
     let plan = catalog.plan(args.target.target())?;
     let cmks = source::cmks(&args.source.access, &config.encryption)?;
     let chain = plan.chain.open(&cmks)?;
@@ -57,22 +62,28 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let chain = chain.with_tenant_keys(tenants::secret_opener(&chain, &config.encryption, member));
     let erasures = Erasures::read(&chain)?;
     let mut state = replay(&plan, &chain, &restoration, |_, id, _| !erasures.covers(id), |_| Ok(()))?;
-    let users_without_data =
-        restoration.attach_custom_data(|wanted| Ok::<_, RestoreError>(chain.read_custom_data(wanted)?))?;
-    if users_without_data > 0 {
+    let incomplete =
+        restoration.attach_detached_parts(|wanted| Ok::<_, RestoreError>(chain.read_custom_data(wanted)?))?;
+    if incomplete > 0 {
         source::warn(format!(
-            "the customData of {users_without_data} users is not restored: it was erased with their tenant, or is damaged in the store"
+            "{incomplete} users and roles are restored without their customData or their privileges on collections: those were \
+             erased with a tenant, or are damaged in the store"
         ));
     }
-    let records = Records::of(&restoration, source.as_str(), &state)?;
+    let engine = restoration.engine();
+    let records = Records::of(engine, source.as_str(), state.time_ms)?;
     let latest =
-        records.latest(&catalog, &cmks, state.index, &restoration.engine().databases().temporary_dir());
-    let conversions = latest.as_ref().map(Records::conversions).unwrap_or_default();
-    let mut tenants =
-        tenants::bring_up_to_date(&chain, &erasures, conversions, &mut restoration, &mut state)?;
-    let lacking_before = state.lacking.clone();
-    let later_records = later::carry_over(&mut restoration, &mut state, &records, latest.as_ref())?;
-    tenants.erased.extend(state.lacking.difference(&lacking_before));
+        records.latest(&catalog, &cmks, (state.term, state.index), &engine.databases().temporary_dir());
+    // A recovery may have abandoned the restored moment, which then shares fewer entries with the latest state.
+    let recoveries = latest.as_ref().unwrap_or(&records).ledger.recoveries_of(source.as_str());
+    let shared_index = History::of_term(state.term, &recoveries).last_shared_index().min(state.index);
+    let history = History::default().left_at(shared_index + 1);
+    let (mut amendments, tenants) = carry_over(
+        Earlier { engine, records: &records, state: &mut state },
+        (&chain, &erasures),
+        latest.as_ref().map(|records| Latest { records, history: &history }),
+    )?;
+    let later_records = inherit(&mut amendments, &records, latest.as_ref(), (shared_index, state.time_ms));
     let names: Vec<_> = state
         .lacking
         .iter()
@@ -103,9 +114,9 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     stamp.push_str(&format!(", with the later records {later_records:016x}"));
     let membership =
         Membership::new(vec![voters], nodes).map_err(|error| BootError::Internal(error.to_string()))?;
-    restoration.finish(membership, &state.lacking, &restored)?;
+    restoration.finish(membership, &state.lacking, &amendments, &restored)?;
     IdentityFile::new(data_dir.path()).write(&cluster, member)?;
-    origin.end_restore(&stamp, state.index + 1, location)?;
+    origin.end_restore(&stamp, state.index + 1, StoreRecord { id: 0, location: Some(location), identity })?;
 
     let mut out = io::stdout().lock();
     writeln!(
@@ -121,6 +132,44 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
         "restore the other members with --at {}, start all, and then run `coffer restore accept`",
         state.index
     )?)
+}
+
+/// Gives the restored replica set its predecessor's ledger, and its tenants their cleanups. `shared_index` is the last entry that the two
+/// replica sets share. Returns a number that differs where the results differ.
+fn inherit(
+    amendments: &mut Amendments,
+    restored: &Records,
+    latest: Option<&Records>,
+    (shared_index, time_ms): (u64, i64),
+) -> u64 {
+    let mut fingerprint = 0u64;
+    let mut note = |bytes: Vec<u8>| fingerprint = fingerprint.wrapping_add(stable_hash(bytes));
+    let newest = latest.unwrap_or(restored);
+    let mut newest_ledger = newest.ledger.clone();
+    newest_ledger.add_later_places(&newest.backups);
+    for place in newest_ledger.inherited(&restored.ledger, shared_index, time_ms) {
+        ledger::put_restored(amendments, &place);
+        note(place.encode_to_vec());
+    }
+    for (tenant, _) in amendments.tenants().all() {
+        let at_end = latest.and_then(|latest| latest.tenant(tenant));
+        let at_restored_moment = restored.tenant(tenant);
+        let mut tenant = tenants::without_unfinished_return(tenant.clone());
+        inherit_cleanup(&mut tenant, at_restored_moment, at_end, time_ms);
+        // The fingerprint is stored without encryption, so it must not depend on the tenant's key.
+        let TenantRecord { id, erasure, cleanup, is_suspended, predecessor_conversions, .. } = tenant.clone();
+        let changed = TenantRecord {
+            id,
+            erasure,
+            cleanup,
+            is_suspended,
+            predecessor_conversions,
+            ..TenantRecord::default()
+        };
+        note(changed.encode_to_vec());
+        amendments.put_tenant(tenant);
+    }
+    fingerprint
 }
 
 fn announce(source: &ClusterId, plan: &RestorePlan<'_>) {

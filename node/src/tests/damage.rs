@@ -5,11 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use bson::doc;
-use coffer_keyring::DatabaseId;
+use coffer_document::ErrorCode;
+use coffer_keyring::{DatabaseId, KeyOwner, KeyVersion};
 use coffer_replica::{Concern, Span};
 use coffer_storage::ADMIN;
 
-use super::tenants::{count, eventually, insert, set_rule};
+use super::tenants::operator::set_store;
+use super::tenants::restore::{database_outcome, order_database};
+use super::tenants::{count, eventually, insert, set_rule, ship_log};
 use super::{ReplicaSet, TIMEOUT, TestMember, limits, until};
 use crate::exit::Exit;
 
@@ -62,8 +65,8 @@ fn delete(path: &Path) {
     fs::remove_file(path).unwrap();
 }
 
-/// Waits until a member ends to repair itself, and starts the member again as `cofferd` would.
-async fn let_repair(set: &mut ReplicaSet, id: u64) {
+/// Waits until a member ends because of its admin database, and starts the member again as `cofferd` would.
+async fn let_restart(set: &mut ReplicaSet, id: u64) {
     assert_eq!(set.member(id).until_ended().await, Exit::Storage);
     set.kill(id);
     let member = set.start_member(id).await;
@@ -71,8 +74,19 @@ async fn let_repair(set: &mut ReplicaSet, id: u64) {
     assert!(!is_damaged(member) && !set.data_dir(id).join("damaged.json").exists());
 }
 
+/// Waits until a member has replaced its files of `database`, which gives the database a new key, and has not replaced any other.
+async fn until_repaired(set: &ReplicaSet, id: u64, database: DatabaseId) {
+    let member = set.member(id);
+    member.until_serving().await;
+    let keyring = &member.serving().keyring;
+    let has_new_key = || keyring.versions(KeyOwner::Database(database)) != [KeyVersion::FIRST];
+    until("the repair", || async { has_new_key() && !is_damaged(member) }).await;
+    assert_eq!(keyring.generation().0, 1);
+}
+
 fn is_damaged(member: &TestMember) -> bool {
-    !member.serving().engine.databases().damage_record().damaged().is_empty()
+    let engine = &member.serving().engine;
+    engine.databases().damage_record().cause().is_some() || !engine.repairs().damaged().is_empty()
 }
 
 /// Makes `id` the leader, and reads every document from it.
@@ -88,7 +102,7 @@ async fn scan(set: &ReplicaSet) -> coffer_client::Result<i32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_reads_a_flipped_byte_hands_over_and_repairs_itself() {
+async fn a_leader_that_reads_a_flipped_byte_repairs_that_database_without_a_restart() {
     let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
     // The restart empties the cache, which has the blocks as they were written.
     set.kill(1);
@@ -96,9 +110,9 @@ async fn a_leader_that_reads_a_flipped_byte_hands_over_and_repairs_itself() {
     set.start_member(1).await;
     eventually(async || set.client().admin().transfer_leader(Some(1)).await).await;
 
-    assert_eq!(scan(&set).await.unwrap(), DOCUMENTS, "the driver retries on the next leader");
+    assert_eq!(scan(&set).await.unwrap(), DOCUMENTS, "the driver retries");
     insert(&set.client(), "shop", vec![doc! { "text": "during the repair" }]).await;
-    let_repair(&mut set, 1).await;
+    until_repaired(&set, 1, shop).await;
     check_whole(&set, 1, DOCUMENTS + 1).await;
     set.stop().await;
 }
@@ -110,7 +124,7 @@ async fn the_scrub_finds_damage_in_the_admin_database_and_the_copy_brings_the_te
     insert(&set.client(), "acme_orders", vec![doc! {}]).await;
     let id = set.follower().await.id;
     flip(&table(&set, id, ADMIN));
-    let_repair(&mut set, id).await;
+    let_restart(&mut set, id).await;
     check_whole(&set, id, DOCUMENTS).await;
     assert_eq!(eventually(async || count(&set.client(), "acme_orders").await).await, 1);
     set.stop().await;
@@ -123,18 +137,21 @@ async fn a_missing_or_shortened_table_is_noticed_at_the_start() {
         set.kill(id);
         damage(&table(&set, id, database));
         set.launch(id).await;
-        let_repair(&mut set, id).await;
+        match database {
+            ADMIN => let_restart(&mut set, id).await,
+            _ => until_repaired(&set, id, database).await,
+        }
         check_whole(&set, id, DOCUMENTS).await;
     }
     set.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_member_stays_while_the_majority_needs_it() {
-    let (mut set, shop) = start_with_tables(3, Span::millis(1000)).await;
+async fn a_member_with_a_damaged_admin_database_stays_while_the_majority_needs_it() {
+    let (mut set, _) = start_with_tables(3, Span::millis(1000)).await;
     eventually(async || set.client().admin().transfer_leader(Some(1)).await).await;
     set.kill(3);
-    flip(&table(&set, 1, shop));
+    flip(&table(&set, 1, ADMIN));
     until("the leader's alert", || async { set.member(1).has_alert("database_damaged") }).await;
     until("the reason why the repair waits", || async {
         set.member(1).member.condition().reason.contains("waits until a healthy majority")
@@ -144,7 +161,7 @@ async fn a_damaged_member_stays_while_the_majority_needs_it() {
     insert(&set.client(), "shop", vec![doc! { "text": "with a damaged follower" }]).await;
 
     set.start_member(3).await;
-    let_repair(&mut set, 1).await;
+    let_restart(&mut set, 1).await;
     check_whole(&set, 1, DOCUMENTS + 1).await;
     set.stop().await;
 }
@@ -153,40 +170,76 @@ async fn a_damaged_member_stays_while_the_majority_needs_it() {
 async fn members_with_different_damaged_databases_repair_each_other() {
     let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
     let other = set.leader().await.serving().engine.databases().id("other").unwrap();
-    // No peer of member 1 has both databases intact.
-    for (id, database) in [(1, shop), (2, shop), (3, other)] {
-        set.kill(id);
+    let damaged = [(1, shop), (2, shop), (3, other)];
+    set.members.clear();
+    for (id, database) in damaged {
         cut(&table(&set, id, database));
-    }
-    // The members 2 and 3 can't leave before member 1 is back.
-    for id in [2, 3] {
         set.launch(id).await;
     }
-    set.launch(1).await;
-    for id in 1..=3 {
-        let_repair(&mut set, id).await;
+    for (id, database) in damaged {
+        until_repaired(&set, id, database).await;
     }
     check_whole(&set, 1, DOCUMENTS).await;
     set.stop().await;
 }
 
+/// Follows the last row of the advice in `docs/help/CK0104.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_single_member_reports_the_damage_and_serves_its_other_databases() {
-    let (mut set, shop) = start_with_tables(1, Span::millis(0)).await;
-    set.kill(1);
-    delete(&table(&set, 1, shop));
-    let member = set.start_member(1).await;
-    until("the concern", || async { member.member.has_concern(Concern::Damage) }).await;
-    assert!(member.member.condition().reason.contains("no other member"));
-    assert_eq!(count(&set.client(), "other").await.unwrap(), 1);
+async fn a_database_that_is_damaged_on_all_members_is_restored_under_a_new_name_and_dropped() {
+    for members in [1, 3] {
+        let (mut set, shop) = start_with_tables(members, Span::millis(0)).await;
+        set_store(&set, "store").await;
+        let moment = ship_log(&set.client()).await;
+        set.members.clear();
+        for id in 1..=members {
+            cut(&table(&set, id, shop));
+            set.launch(id).await;
+        }
+        for member in &set.members {
+            member.until_serving().await;
+            until("the alert", || async { member.has_alert("database_damaged") }).await;
+        }
+        let client = set.client();
+        let write = async || client.database("shop").collection("c").insert_one(doc! {}).await;
+        until("the refusal", || async {
+            write().await.unwrap_err().code() == Some(ErrorCode::DatabaseDamaged.number())
+        })
+        .await;
+        assert_eq!(count(&client, "other").await.unwrap(), 1);
+
+        let restore = order_database(&client, moment, "shop", "restored").await;
+        assert_eq!(database_outcome(&client, restore).await.failure, "");
+        assert_eq!(count(&client, "restored").await.unwrap(), DOCUMENTS);
+        client.database("shop").run_command(&doc! { "dropDatabase": 1 }).await.unwrap();
+        for member in &set.members {
+            until("the end of the damage", || async { !member.member.has_concern(Concern::Damage) }).await;
+        }
+        insert(&client, "shop", vec![doc! {}]).await;
+        set.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_survivor_with_a_damaged_database_is_recovered_and_serves_the_others() {
+    let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
+    insert(&set.client(), "shop", vec![doc! { "text": "only in the log" }]).await;
+    let last = set.leader().await.last_index();
+    set.applied_everywhere(last).await;
+    set.members.clear();
+    delete(&table(&set, 1, shop).with_file_name("CURRENT"));
+    set.recover_from(1, &["--without-backups"]).await;
+
+    let member = set.member(1);
+    until("the concern", || async { member.member.condition().reason.contains("no other member") }).await;
+    assert_eq!(eventually(async || count(&set.client(), "other").await).await, 1);
     set.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recovery_that_fails_on_a_damaged_database_shuts_no_healthy_member_out() {
-    let (mut set, shop) = start_with_tables(3, Span::millis(0)).await;
+async fn a_recovery_that_fails_on_the_admin_database_shuts_no_healthy_member_out() {
+    let (mut set, _) = start_with_tables(3, Span::millis(0)).await;
     set.members.clear();
-    delete(&table(&set, 1, shop).with_file_name("CURRENT"));
+    delete(&table(&set, 1, ADMIN));
     assert_eq!(set.try_recovery(1, &["--without-backups"]), Exit::Storage);
 
     for id in [2, 3, 1] {

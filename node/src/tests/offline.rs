@@ -15,11 +15,16 @@ impl ReplicaSet {
     /// Kills all members, and restores their backups in `store` at a log index into three members of a new replica set, which this value
     /// then stands for. The former members' directories stay as they are.
     pub async fn restore_whole_set(&mut self, store: &Path, log_index: u64) {
+        self.restore_members([store; 3], log_index).await;
+    }
+
+    /// As [`Self::restore_whole_set`], with a store for each member.
+    pub async fn restore_members(&mut self, stores: [&Path; 3], log_index: u64) {
         let source = self.cluster.to_string();
-        let store = store.display().to_string();
         let at = log_index.to_string();
         self.configure_successor(3);
-        for id in 1..=3 {
+        for (id, store) in (1..).zip(stores) {
+            let store = store.display().to_string();
             let exit =
                 self.run_cofferd(id, &["restore", "--from", &store, "--cluster", &source, "--at", &at]);
             assert_eq!(exit, Exit::Stopped, "cofferd restore");

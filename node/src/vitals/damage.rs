@@ -1,4 +1,5 @@
-//! Reports damage in a database that belongs to no tenant, and decides when the member restarts to have its databases replaced by a peer's copy.
+//! Reports damage in a database that belongs to no tenant, and decides when the member restarts because of its admin database.
+//! Any other database is repaired while the member serves.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +7,11 @@ use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::Vitals;
 use coffer_replica::{Concern, Serving};
+use coffer_storage::{DamagedDatabase, RepairStage};
 
 use super::round::Round;
 
-/// How long a member serves with damaged databases after a repair has failed, before it tries again.
+/// How long a member serves with a damaged admin database after a repair has failed, before it tries again.
 const RETRY_AFTER: Duration = Duration::from_mins(10);
 
 pub(super) struct DamageWatch {
@@ -26,9 +28,10 @@ impl DamageWatch {
     /// Updates the member's status and alert. Returns whether the member should restart now.
     pub(super) fn take(&self, keys: &Keys, serving: &Serving, round: &Round) -> bool {
         let record = serving.engine.databases().damage_record();
-        let Some((id, cause)) = record.damaged().pop_first() else {
-            keys.member.concern(Concern::Damage, None);
-            keys.alerts.resolve(AlertKind::DatabaseDamaged, "");
+        let Some(cause) = record.cause() else {
+            let mut damaged = serving.engine.repairs().damaged();
+            damaged.retain(|database| database.tenant.is_none());
+            report(keys, describe_isolated(&damaged, !keys.member.peers().is_empty()));
             return false;
         };
         let obstacle = match &self.repair_failure {
@@ -45,18 +48,38 @@ impl DamageWatch {
             _ => None,
         };
         let outlook = obstacle.as_deref().unwrap_or("this member restarts to repair it");
-        let text = format!("the database #{} is damaged ({cause}), and {outlook}", id.0);
-        keys.member.concern(Concern::Damage, Some(text.clone()));
-        keys.alerts.raise(AlertKind::DatabaseDamaged, "", text);
+        report(keys, Some(format!("the admin database is damaged ({cause}), and {outlook}")));
         obstacle.is_none()
     }
 }
 
-/// Whether a majority remains while the member `own` is away. Damaged members go in the order of their ids. Each can still supply the
-/// databases that are healthy on it.
+/// Shows `text` in the member's status and in an alert. `None` ends both.
+fn report(keys: &Keys, text: Option<String>) {
+    keys.member.concern(Concern::Damage, text.clone());
+    match text {
+        Some(text) => keys.alerts.raise(AlertKind::DatabaseDamaged, "", text),
+        None => keys.alerts.resolve(AlertKind::DatabaseDamaged, ""),
+    }
+}
+
+/// The text about the first of the `damaged` databases, which are out of service; `None` if there are none.
+fn describe_isolated(damaged: &[DamagedDatabase], has_peers: bool) -> Option<String> {
+    let (DamagedDatabase { id, report, .. }, others) = damaged.split_first()?;
+    let outlook = match report.stage {
+        _ if !has_peers => "there is no other member to repair it from",
+        RepairStage::Found | RepairStage::Isolated => "this member is repairing it from another member",
+        RepairStage::Failed => "no other member has supplied a healthy copy",
+    };
+    let more = if others.is_empty() { String::new() } else { format!("; {} more are damaged", others.len()) };
+    Some(format!("the database #{} is damaged ({}), and {outlook}{more}", id.0, report.cause))
+}
+
+/// Whether a majority remains while the member `own` is away. Members that must restart go in the order of their ids.
 fn can_be_spared(own: u64, round: &Round) -> bool {
     let peers = || round.vitals.iter().filter(|(id, _)| **id != own);
-    let stays = |id: &u64, vitals: &Vitals| vitals.may_lead && (!vitals.has_damage || *id > own);
+    let stays = |id: &u64, vitals: &Vitals| {
+        vitals.may_lead && (!vitals.has_damage || vitals.repairs_in_place || *id > own)
+    };
     let staying = peers().filter(|(id, vitals)| round.voters.contains(id) && stays(id, vitals)).count();
     staying > round.voters.len() / 2
 }
@@ -78,5 +101,8 @@ mod tests {
         assert!(!can_be_spared(2, &round(&[(1, false), (2, true)])), "member 3 is down");
         let two_damaged = round(&[(1, true), (2, true), (3, false)]);
         assert_eq!([1, 2].map(|id| can_be_spared(id, &two_damaged)), [true, false]);
+        let mut one_stays = two_damaged;
+        one_stays.vitals.entry(1).and_modify(|vitals| vitals.repairs_in_place = true);
+        assert!(can_be_spared(2, &one_stays));
     }
 }

@@ -16,13 +16,16 @@ use serde_json::{Value, json};
 use crate::cleanup::machine::{pending_places, reviewed};
 
 /// The receipt's statements about data that no erasure destroys.
-const NOT_COVERED: [&str; 5] = [
+const NOT_COVERED: [&str; 6] = [
     "Copies of disks or of backups that were made outside this replica set, and other replica sets that were restored from its backups.",
     "Exports, and whatever applications have read.",
-    "Databases that were dropped before they became the tenant's.",
+    "Databases that were dropped before they became the tenant's, in backups that no longer have that drop, and on members and in \
+     stores that were given up before the tenant was created.",
     "The tenant's name and the names of its databases, users and customer keys, which stay in records, audit logs and backups.",
     "The customData of users that the erasure did not drop, of dropped users beyond the first 4,000, and in backups from before the \
      upgrade to release 0.4.0. That data stays in backups until they expire.",
+    "The names of collections in privileges that were revoked before the tenant's removal, in those of roles beyond the first 500, \
+     and in backups from before the upgrade to release 0.5.0. Those names stay in backups until they expire.",
 ];
 
 /// The receipt's caveat for a tenant whose data may be older than the ledger.

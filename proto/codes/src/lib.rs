@@ -152,6 +152,7 @@ error_codes! {
         TenantSuspended = 770000003,
         TenantQuotaExceeded = 770000004,
         TenantRestored = 770000005,
+        DatabaseDamaged = 770000006,
     }
     unnamed {
         LegacyNotPrimary = 10058,

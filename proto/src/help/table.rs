@@ -149,7 +149,7 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "stop the copy, or give one of the two another store";
     RestoreNotAccepted "CK0085" "restore-not-accepted" "the replica set was restored, and documents don't expire yet"
         "check the data, set up backups, and run `coffer restore accept`";
-    RestoreIncomplete "CK0086" "restore-incomplete" "a restore was interrupted, or differs between members"
+    RestoreIncomplete "CK0086" "restore-incomplete" "a restore or a recovery was interrupted, or restores differ between members"
         "run `cofferd restore` again, with the same --at on every machine";
     BackupHidden "CK0087" "backup-hidden" "somebody has deleted or overwritten objects of backups"
         "find out who it was, and run `cofferd backup undelete URL --config FILE`";

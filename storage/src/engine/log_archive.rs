@@ -17,9 +17,9 @@ use super::{
     system::SystemRecords,
 };
 use crate::{
-    engine::records::{ADMIN, DetachedUser, SystemKind, detach_custom_data, detach_wrap},
+    engine::records::{ADMIN, Incomplete, SystemKind, detach, detach_wrap},
     error::StorageError,
-    raft_types::{Entry, Feature, LogId, Proposal, wire},
+    raft_types::{Entry, Feature, Features, LogId, Proposal, wire},
 };
 
 /// Entries that must not be purged yet.
@@ -73,13 +73,19 @@ impl LogArchive {
         let reaches_back = entries.first().is_some_and(|entry| entry.log_id.index == start);
         // The entry's index decides, so that every leader ships the same bytes for the entries from before an upgrade.
         let archive = |entry: &Entry| {
-            Ok(archived(entry, self.system.was_in_force(Feature::DetachedCustomData, entry.log_id.index)?))
+            let mut features = Features::of(0);
+            for feature in [Feature::DetachedCustomData, Feature::DetachedPrivileges] {
+                if self.system.was_in_force(feature, entry.log_id.index)? {
+                    features = Features::of(feature.since());
+                }
+            }
+            Ok(archived(entry, features))
         };
         reaches_back.then(|| entries.iter().map(archive).collect()).transpose()
     }
 }
 
-fn archived(entry: &Entry, detaches_custom_data: bool) -> ArchivedEntry {
+fn archived(entry: &Entry, features: Features) -> ArchivedEntry {
     let mut command = match &entry.payload {
         // It was applied, so it can be decoded.
         EntryPayload::Normal(proposal) => proposal.decode().unwrap_or_default(),
@@ -94,8 +100,7 @@ fn archived(entry: &Entry, detaches_custom_data: bool) -> ArchivedEntry {
     };
     let sections = take_user_sections(&mut command);
     let wrap = take_wrap(&mut command);
-    let custom_data =
-        if detaches_custom_data { take_custom_data(&mut command, entry.log_id.index) } else { None };
+    let custom_data = take_detached_part(&mut command, entry.log_id.index, features);
     let encode = |command: &Command| {
         let payload = EntryPayload::Normal(Proposal::new(command));
         Bytes::from(wire::encode_entry(&Entry { log_id: entry.log_id, payload }))
@@ -129,7 +134,7 @@ fn archived(entry: &Entry, detaches_custom_data: bool) -> ArchivedEntry {
 
 /// Rebuilds the entry `log_id` from its `parts` in a backup: the sections of a transaction first, and the rest of the entry last. Parts of
 /// shredded databases may be left out. `complete` gives a tenant's record the wrap that was taken out of it, and
-/// `read_custom_data` reads the data that was taken out of a user's record.
+/// `read_custom_data` reads the part that was taken out of the record of a user or a role.
 ///
 /// # Errors
 /// A part is malformed, or those of `complete` and `read_custom_data`.
@@ -167,10 +172,10 @@ pub fn reassemble_entry<E: From<StorageError>>(
                 put.value = complete(tenant)?.encode_to_vec().into();
             }
         }
-        Some(Action::PutSystemRecord(put)) if put.kind == SystemKind::User.number() => {
-            if let Some(user) = DetachedUser::decode(&put.id, &put.value) {
-                let custom_data = read_custom_data(user.wanted(log_id.index))?;
-                put.value = user.attach(custom_data);
+        Some(Action::PutSystemRecord(put)) => {
+            if let Some(record) = Incomplete::decode(put.kind, &put.id, &put.value) {
+                let part = read_custom_data(record.wanted(log_id.index))?;
+                put.value = record.attach(part);
             }
         }
         _ => {}
@@ -198,13 +203,10 @@ fn take_wrap(command: &mut Command) -> Option<ArchivedWrap> {
     Some(ArchivedWrap { record: std::mem::replace(&mut put.value, rest.into()) })
 }
 
-/// Takes `customData` out of the change of a user's record in the entry `index`, so that an erasure can destroy the data.
-fn take_custom_data(command: &mut Command, index: u64) -> Option<DetachedCustomData> {
+/// Takes the part that an erasure must be able to destroy out of the change of a user or a role in the entry `index`.
+fn take_detached_part(command: &mut Command, index: u64, features: Features) -> Option<DetachedCustomData> {
     let Some(Action::PutSystemRecord(put)) = &mut command.action else { return None };
-    if put.kind != SystemKind::User.number() {
-        return None;
-    }
-    let (rest, detached) = detach_custom_data(put.id.as_bytes(), &put.value, index)?;
+    let (rest, detached) = detach((put.kind, put.id.as_bytes()), &put.value, index, features)?;
     put.value = rest;
     Some(detached)
 }

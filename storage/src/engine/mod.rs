@@ -11,11 +11,12 @@
 //! | `streams` | the readers that follow events or a capped collection |
 //! | `evaluate` | a write command and a state give an effect |
 //! | `system`, `sessions`, `keys`, `log_archive` | system records, retry records, key rotation, the log for backups |
-//! | `repairs` | finds the damaged databases of tenants |
+//! | `repairs` | finds the damaged databases |
 //! | `databases` | opening, closing, publishing, flushing |
 //! | `records` | what a database stores besides documents |
 //! | `state` | an immutable state of a database, with an optional overlay: the one thing that anybody reads |
 
+mod amendments;
 mod apply;
 mod copies;
 mod cost;
@@ -39,6 +40,7 @@ mod system;
 mod tenants;
 pub mod transaction;
 
+pub use amendments::Amendments;
 pub(crate) use apply::{Committed, databases_of};
 pub use copies::{Copies, CopyProgress};
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
@@ -59,11 +61,10 @@ pub use query::{
 };
 pub use records::{
     ADMIN, ClusterClock, CollectionSummary, RESTORED_BUCKETS_PREFIX, SHREDDING_ORDER, SystemKind,
-    SystemRecord, TEMPORARY_PREFIX, TenantRecords, catalog_entry, detach_stored_custom_data,
-    detach_stored_wrap, is_staged, options_document, read_catalog, staged_collection, stored_membership,
-    user_tag,
+    SystemRecord, TEMPORARY_PREFIX, TenantRecords, catalog_entry, detach_stored, detach_stored_wrap,
+    is_staged, options_document, read_catalog, role_tag, staged_collection, stored_membership, user_tag,
 };
-pub use repairs::{DamagedDatabase, Repairs, ScrubFile};
+pub use repairs::{Repairs, ScrubFile};
 pub use restoration::{DatabaseLoader, Restoration};
 pub use sessions::Sessions;
 pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard};

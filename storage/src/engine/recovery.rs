@@ -5,7 +5,8 @@
 //! creation, conversion or drop in the keystore. Instances skip entries that they have. Only then is an applied id published.
 //!
 //! A database stays closed if the record describes it completely and no later entry may have written to it, or if
-//! apply defers those entries. Whoever opens it later checks it against the record. Those of tenants begin locked: their entries go to their backlogs.
+//! apply defers those entries. Whoever opens it later checks it against the record. Those of tenants begin locked, and a
+//! database that doesn't open counts as damaged: the entries of both go to their backlogs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +48,8 @@ impl Recovery<'_> {
         let checkpoint = self.databases.log().checkpoint(generation).unwrap_or_default();
         self.check_keystore(&checkpoint)?;
         self.remove_leftovers(generation)?;
-        self.open_all(&checkpoint)?;
+        self.sync_left_directories(generation)?;
+        self.add_slots(&checkpoint)?;
         let catalog = read_catalog(&*self.databases.admin()?)?;
         self.databases.map_mut().enter_all(catalog);
 
@@ -61,6 +63,7 @@ impl Recovery<'_> {
         self.databases.publish(through, Some(membership), &[]);
         self.databases.backlogs().allow_sharing();
         self.databases.work_queues().add_all();
+        self.databases.open_those_with_work()?;
         self.replay(through)?;
         // Planted: a snapshot from before the drop takes the database for one that never was.
         if let Some(last) =
@@ -94,7 +97,23 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    fn open_all(&self, checkpoint: &CheckpointRecord) -> Result<(), StorageError> {
+    /// Makes the directories durable that a killed process has created and not synced. Whoever needs such a directory finds it, and
+    /// would not sync it either.
+    fn sync_left_directories(&self, generation: u64) -> Result<(), StorageError> {
+        let options = self.databases.options();
+        let generations = [generation, generation + 1].map(|number| options.generation_dir(number));
+        let mut parents =
+            generations.into_iter().chain([options.generations_dir(), options.data_dir.clone()]);
+        parents.try_for_each(|dir| match self.databases.opener().disk().sync_dir(&dir) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(StorageError::io(format!("sync {}", dir.display()), error))
+            }
+            _ => Ok(()),
+        })
+    }
+
+    /// Opens the admin database, and adds a closed slot for each other database.
+    fn add_slots(&self, checkpoint: &CheckpointRecord) -> Result<(), StorageError> {
         if checkpoint.through.is_none() {
             self.databases.keyring().create_database(ADMIN, 0)?;
         }
@@ -106,20 +125,23 @@ impl Recovery<'_> {
             &checkpoint.shared_backlogs,
         )?;
         let slots = for_all(&self.databases.keyring().databases(), |&id| {
-            let recorded = notes.get(&id.0).copied();
             let new = CheckpointDatabase { database_id: id.0, ..CheckpointDatabase::default() };
-            if let Some(locked) = self.databases.tenant_slot(recorded.unwrap_or(new)) {
+            let note = notes.get(&id.0).copied().unwrap_or(new);
+            if id == ADMIN {
+                let instance = self.databases.open_instance(id, checkpoint.through.is_none())?;
+                instance.check_reaches(note.writes_end)?;
+                return Ok(DatabaseSlot::open(instance, self.databases.damaged()));
+            }
+            if let Some(locked) = self.databases.tenant_slot(note) {
                 return Ok(locked);
             }
-            if let Some((note, stats)) = recorded.and_then(|note| Some((note, note.closed_stats?))) {
-                self.check_closed(id, stats.size_on_disk)?;
-                return Ok(DatabaseSlot::closed(note));
+            let slot = DatabaseSlot::closed(note, self.databases.damaged());
+            if let Some(stats) = note.closed_stats.filter(|_| note.writes_end > 0)
+                && let Err(error) = self.check_closed(id, stats.size_on_disk)
+            {
+                slot.damage().record(&error);
             }
-            // A database is created by the entry with its id: those before the checkpoint are not created again.
-            let is_new = checkpoint.through.as_ref().is_none_or(|through| id.0 > through.index);
-            let instance = self.databases.open_instance(id, is_new)?;
-            instance.check_reaches(recorded.map_or(0, |database| database.writes_end))?;
-            Ok(DatabaseSlot::open(instance))
+            Ok::<_, StorageError>(slot)
         })?;
         for slot in slots {
             if let Some(ranges) = ranges.remove(&slot.id()) {
@@ -145,23 +167,21 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Checks the files of a database that stays closed, whose tables had `noted_bytes` at the checkpoint. Damaged tables are only noted, so that
-    /// a member without a peer to repair them from still serves its other databases.
+    /// Checks the files of a database that stays closed, whose tables had `noted_bytes` at the checkpoint.
     fn check_closed(&self, id: DatabaseId, noted_bytes: u64) -> Result<(), StorageError> {
         let dir = self.databases.dir(id);
+        self.databases.check_no_repair_marker(id)?;
         match self.databases.opener().disk().metadata(&dir.join("CURRENT")) {
             Ok(_) => {}
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                let error = StorageError::RolledBack { what: format!("{} is missing", instance_name(&dir)) };
-                self.databases.damage_record().note(id, &error);
-                return Err(error);
+                return Err(StorageError::RolledBack { what: format!("{} is missing", instance_name(&dir)) });
             }
             Err(error) => return Err(StorageError::io(format!("check {}", dir.display()), error)),
         }
         // A compaction since the checkpoint also makes the tables smaller. Only RocksDB's own list of its tables can tell, and opening the
         // database checks that list.
         if table_bytes(self.databases.opener(), &dir)? < noted_bytes {
-            drop(self.databases.open_instance(id, false));
+            self.databases.open_instance(id, false)?;
         }
         Ok(())
     }

@@ -1,6 +1,5 @@
-//! Finds the damaged databases on this member, and tracks the repair of those that are a tenant's. `crate::snapshot::ImageRepair` replaces
-//! a tenant's files while the member serves. Damage in any other database goes into the `DamageRecord`, and `crate::snapshot::Replacement`
-//! repairs it at the next start.
+//! Finds the damaged databases on this member, and tracks their repair. `crate::snapshot::Repair` replaces a database's files while the
+//! member serves. Damage in the admin database goes into the `DamageRecord`, and `crate::snapshot::Replacement` repairs it at the next start.
 
 use std::{
     io::ErrorKind,
@@ -8,14 +7,17 @@ use std::{
     sync::Arc,
 };
 
-use coffer_keyring::{DatabaseId, KeyOwner, TenantId};
+use coffer_keyring::{DatabaseId, KeyOwner};
 
-use super::databases::{DatabaseSlot, Databases};
+use super::{
+    databases::{DatabaseSlot, Databases},
+    records::ADMIN,
+};
 use crate::{
     encrypted_fs::{EncryptedFsError, authenticate_table, verify_checksums},
     error::StorageError,
     instance::{
-        DamageReport, RepairStage, RingKeys,
+        DamagedDatabase, RepairStage, RingKeys,
         opener::list,
         tables::{check_table_count, check_tables},
     },
@@ -24,17 +26,6 @@ use crate::{
 /// The damaged databases of this member.
 pub struct Repairs {
     databases: Arc<Databases>,
-}
-
-/// A tenant's database that this member can't serve because of its files.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DamagedDatabase {
-    /// The database.
-    pub id: DatabaseId,
-    /// Its tenant.
-    pub tenant: TenantId,
-    /// What is wrong.
-    pub report: DamageReport,
 }
 
 /// A file that a scrub is about to verify.
@@ -49,22 +40,14 @@ impl Repairs {
         Self { databases }
     }
 
-    /// The damaged databases of tenants, sorted by id.
+    /// The damaged databases, sorted by id and without the admin database. Waits for no disk.
     pub fn damaged(&self) -> Vec<DamagedDatabase> {
-        let of_slot = |slot: &Arc<DatabaseSlot>| {
-            let lock = slot.lock()?;
-            Some(DamagedDatabase {
-                id: slot.id(),
-                tenant: lock.key_state.id(),
-                report: lock.damage.report()?,
-            })
-        };
-        self.databases.slots().iter().filter_map(of_slot).collect()
+        self.databases.damaged().all()
     }
 
     /// Waits until [`Self::damaged`] may have changed. For one task.
     pub async fn changed(&self) {
-        self.databases.signals().damage.notified().await;
+        self.databases.damaged().changed().await;
     }
 
     /// Closes the damaged databases, and keeps their further writes in their backlogs. A failure of the log stops the member.
@@ -80,24 +63,19 @@ impl Repairs {
     /// Notes that no peer has supplied a healthy copy of an isolated database.
     pub fn give_up(&self, id: DatabaseId) {
         let Ok(slot) = self.databases.map().get(id) else { return };
-        if let Some(lock) = slot.lock().filter(|lock| lock.damage.stage() == Some(RepairStage::Isolated)) {
-            lock.damage.set_stage(RepairStage::Failed);
+        if slot.damage().stage() == Some(RepairStage::Isolated) {
+            slot.damage().set_stage(RepairStage::Failed);
         }
     }
 
-    /// Lets an isolated database be opened again with the files that it has now. Returns false while a reader still has its
-    /// former instance. Blocks.
+    /// Lets an isolated database be opened again with the files that it has now. Returns false if that must wait, as while a reader
+    /// still has the former instance. Blocks.
     pub fn reopen(&self, id: DatabaseId) -> bool {
-        let Ok(slot) = self.databases.map().get(id) else { return true };
-        let Some(lock) = slot.lock().filter(|lock| lock.damage.is_found()) else { return true };
-        let _between_entries = self.databases.apply_turn();
-        if lock.awaits_isolation() || slot.has_open_files() {
-            return false;
-        }
-        lock.lock();
-        lock.key_state.want();
-        lock.damage.clear();
-        true
+        let slot = self.databases.map().get(id);
+        let Some(slot) = slot.ok().filter(|slot| slot.is_damaged()) else { return true };
+        // After a crash, the files may have writes that are not published yet. A tenant's database waits for that while it is locked.
+        let may_be_ahead = slot.lock().is_none() && self.databases.ahead_until().is_some();
+        !may_be_ahead && self.databases.return_to_service(&slot)
     }
 
     /// All databases, including the admin database.
@@ -206,14 +184,14 @@ impl Repairs {
 
     /// Records the database of `slot` as damaged if `error` shows that a file is corrupted or unreadable. Returns whether it did.
     fn absorbs(&self, slot: &Arc<DatabaseSlot>, error: &StorageError) -> bool {
-        if slot.lock().is_some() {
+        if slot.id() != ADMIN {
             return slot.absorbs(error);
         }
         // A snapshot that is being installed has switched the generation before it replaces the slots.
         let _between_entries = self.databases.apply_turn();
         let is_damage = (error.is_corruption() || error.is_bad_sector()) && self.databases.map().holds(slot);
         if is_damage {
-            self.databases.damage_record().note(slot.id(), error);
+            self.databases.damage_record().note(error);
         }
         is_damage
     }

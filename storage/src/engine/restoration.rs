@@ -2,22 +2,22 @@
 //!
 //! Invariant: the directory is no member's before [`Restoration::finish`] has returned. After a crash, the caller deletes it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
-use coffer_keyring::{DatabaseId, KeyOwner, Keyring, TenantId};
+use coffer_keyring::{DatabaseId, KeyOwner, Keyring};
 use coffer_proto::internal::v1::{self as pb, command::Action};
 use openraft::EntryPayload;
 use prost::Message;
 
-use super::{Engine, system::UNACCEPTED_RESTORE};
+use super::{Amendments, Engine, system::UNACCEPTED_RESTORE};
 use crate::{
     LogStore, StorageOptions,
     engine::{
         databases::DatabaseSlot,
-        records::{ADMIN, DetachedUser, SystemKind, TenantRecords, read_catalog, stored_membership},
+        records::{ADMIN, Incomplete, SystemKind, read_catalog},
     },
     error::StorageError,
     instance::{
@@ -34,12 +34,8 @@ pub struct Restoration {
     engine: Engine,
     /// Bytes of entries since the last checkpoint. Backlogs keep them in memory until the next.
     applied_bytes: AtomicU64,
-    /// What `finish` writes instead of the restored records of tenants.
-    tenants: Option<TenantRecords>,
-    /// The records of users that have got their `customData` back, by their ids. `finish` writes them.
-    users: Vec<(String, pb::SystemRecord)>,
-    /// The values of the [`SystemKind::TenantPolicy`] records that `finish` adds or replaces, by their ids.
-    policy_records: BTreeMap<String, Vec<u8>>,
+    /// The keys and values of the users and roles that have got their detached parts back. `finish` writes them.
+    completed: Vec<(Vec<u8>, pb::SystemRecord)>,
 }
 
 /// A database that receives its keys and values.
@@ -62,13 +58,7 @@ impl Restoration {
     /// The disk fails.
     pub fn begin(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
         let engine = Engine::new(options, keyring, &LogStore::open(options, keyring)?);
-        Ok(Self {
-            engine,
-            applied_bytes: AtomicU64::new(0),
-            tenants: None,
-            users: Vec::new(),
-            policy_records: BTreeMap::new(),
-        })
+        Ok(Self { engine, applied_bytes: AtomicU64::new(0), completed: Vec::new() })
     }
 
     /// For reads of what is restored so far.
@@ -86,7 +76,7 @@ impl Restoration {
     /// # Errors
     /// `Locked`: that has none. `DamagedImage`: the database doesn't open.
     pub fn unlock(&self, database: DatabaseId, live: &Engine) -> Result<(), StorageError> {
-        let Some(tenant) = self.engine.databases().tenant_of(database) else { return Ok(()) };
+        let Some(tenant) = self.engine.databases().tenant_of(database) else { return self.check_own_files() };
         self.engine.tenants().borrow_key(live.tenants(), tenant)?;
         self.engine.tenants().unlock(tenant);
         let opened = self.engine.databases().instance(database).map(drop);
@@ -99,8 +89,19 @@ impl Restoration {
     /// `DamagedImage`.
     pub fn check_intact(&self, database: DatabaseId) -> Result<(), StorageError> {
         let slot = self.engine.databases().map().get(database).ok();
-        match slot.and_then(|slot| slot.lock()?.damage.report()) {
+        match slot.and_then(|slot| slot.damage().report()) {
             Some(report) => Err(StorageError::DamagedImage(report.cause)),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that no database without a tenant is out of service. This restore has written the files of such a database itself, so a
+    /// fault in them is one of the disk, and not of the backup.
+    fn check_own_files(&self) -> Result<(), StorageError> {
+        match self.engine.repairs().damaged().into_iter().find(|damaged| damaged.tenant.is_none()) {
+            Some(damaged) => {
+                Err(StorageError::io("restore a database", std::io::Error::other(damaged.report.cause)))
+            }
             None => Ok(()),
         }
     }
@@ -155,6 +156,7 @@ impl Restoration {
             self.load(id).finish()?;
         }
         engine.applier().apply(&entry)?;
+        self.check_own_files()?;
         let databases = engine.databases();
         let options = databases.options();
         if databases.opener().write_buffer_usage() > options.write_buffer_bytes {
@@ -183,82 +185,45 @@ impl Restoration {
         state.with_prefix(&Key::documents(CollectionId(record.id))).try_for_each(|item| take(item?.1.into()))
     }
 
-    /// The tenants as [`Restoration::finish`] will write them.
-    ///
-    /// # Errors
-    /// A record is unreadable.
-    pub fn tenants(&self) -> Result<TenantRecords, StorageError> {
-        self.tenants.clone().map_or_else(|| Ok(TenantRecords::clone(&*self.engine.system().tenants()?)), Ok)
+    /// The term of the last entry in the state that is restored so far.
+    pub fn term(&self) -> u64 {
+        self.engine.databases().applied().map_or(0, |id| *id.leader_id)
     }
 
-    /// Has [`Restoration::finish`] add a tenant, or replace the one with its name and id. Its patterns must overlap no other tenant's.
-    /// If it is converting, it will convert the databases that match them.
-    ///
-    /// # Errors
-    /// As [`Restoration::tenants`].
-    pub fn put_tenant(&mut self, tenant: pb::TenantRecord) -> Result<(), StorageError> {
-        let mut tenants = self.tenants()?;
-        tenants.insert(tenant, 0);
-        self.tenants = Some(tenants);
-        Ok(())
-    }
-
-    /// Has [`Restoration::finish`] add or replace the [`SystemKind::TenantPolicy`] record `id`.
-    pub fn put_policy_record(&mut self, id: String, value: Vec<u8>) {
-        self.policy_records.insert(id, value);
-    }
-
-    /// The ids of the members that the backed-up replica set had in the restored state.
-    ///
-    /// # Errors
-    /// The record of the membership is unreadable.
-    pub fn member_ids(&self) -> Result<Vec<u64>, StorageError> {
-        let admin = self.engine.databases().admin()?;
-        Ok(stored_membership(&admin)?.membership().nodes().map(|(id, _)| *id).collect())
-    }
-
-    /// Has [`Restoration::finish`] give the restored users their `customData`, which backups store separately. `read`
-    /// fills in the data of each version that it is given, and keeps their order. Returns the number of users whose data
-    /// `read` has left empty.
+    /// Has [`Restoration::finish`] give the restored users their `customData`, and the roles their privileges on collections, which backups
+    /// store separately. `read` fills in the data of each version that it is given, and keeps their order. Returns the number of users
+    /// and roles whose data `read` has left empty.
     ///
     /// # Errors
     /// Those of `read`; a record is unreadable.
-    pub fn attach_custom_data<E: From<StorageError>>(
+    pub fn attach_detached_parts<E: From<StorageError>>(
         &mut self,
         read: impl FnOnce(Vec<pb::DetachedCustomData>) -> Result<Vec<pb::DetachedCustomData>, E>,
     ) -> Result<usize, E> {
-        let mut users = Vec::new();
+        let mut incomplete = Vec::new();
         let mut wanted = Vec::new();
-        for (id, record) in self.engine.system().records(SystemKind::User)? {
-            if let Some(user) = DetachedUser::decode(&id, &record.value) {
-                wanted.push(user.wanted(record.revision));
-                users.push((id, user));
+        for kind in [SystemKind::User, SystemKind::Role] {
+            for (id, stored) in self.engine.system().records(kind)? {
+                if let Some(record) = Incomplete::decode(kind.number(), &id, &stored.value) {
+                    wanted.push(record.wanted(stored.revision));
+                    incomplete.push((Key::system(kind.number(), &id), record));
+                }
             }
         }
         let found = read(wanted)?;
-        assert_eq!(found.len(), users.len(), "each user gets an answer");
+        assert_eq!(found.len(), incomplete.len(), "each record gets an answer");
         let lacking = found.iter().filter(|version| version.data.is_empty()).count();
-        for ((id, user), version) in users.into_iter().zip(found) {
-            let value = user.attach(version.data);
-            self.users
-                .push((id, pb::SystemRecord { format: wire::FORMAT, revision: version.revision, value }));
+        for ((key, record), version) in incomplete.into_iter().zip(found) {
+            let value = record.attach(version.data);
+            self.completed
+                .push((key, pb::SystemRecord { format: wire::FORMAT, revision: version.revision, value }));
         }
         Ok(lacking)
     }
 
-    /// Adds the records of tenants that differ from the restored ones to the changes of the entry `index`.
-    fn write_tenants(&self, batch: &mut Changes, index: u64) -> Result<(), StorageError> {
-        let restored = self.engine.system().tenants()?;
-        for (tenant, _) in self.tenants()?.all() {
-            let mut tenant = tenant.clone();
-            // The backup was taken before the conversion had rewritten the files, so this replica set must do that again.
-            if !tenant.is_removed && self.engine.tenants().has_earlier_files(TenantId(tenant.id)) {
-                tenant.is_converting = true;
-                tenant.converted_ms = 0;
-            }
-            if restored.named(&tenant.name).is_some_and(|(known, _)| *known == tenant) {
-                continue;
-            }
+    /// Adds the changed records of `tenants` to the changes of the entry `index`.
+    fn write_tenants(&self, tenants: Vec<pb::TenantRecord>, batch: &mut Changes, index: u64) {
+        for tenant in tenants {
             for (name, id) in
                 self.engine.tenants().unconverted(&tenant).into_iter().filter(|_| !tenant.is_removed)
             {
@@ -277,11 +242,10 @@ impl Restoration {
             let change = pb::TenantChange { format: wire::FORMAT, log_index: index, ..Default::default() };
             batch.put(Key::TENANT_CHANGE, change.encode_to_vec());
         }
-        Ok(())
     }
 
     /// Makes the directory that of a member of a new replica set, by one more entry in a term of its own. It sets
-    /// `membership`, drops the databases in `lacking`, and replaces all system records but users, parameters and tenants by `origin`.
+    /// `membership`, drops the databases in `lacking`, writes the `amendments`, and replaces all system records but users, parameters and tenants by `origin`.
     ///
     /// The log is purged through that entry, so that members without this state get a snapshot.
     ///
@@ -291,6 +255,7 @@ impl Restoration {
         self,
         membership: Membership,
         lacking: &BTreeSet<DatabaseId>,
+        amendments: &Amendments,
         origin: &str,
     ) -> Result<(), StorageError> {
         let engine = &self.engine;
@@ -322,11 +287,11 @@ impl Restoration {
         let stored =
             pb::SystemRecord { format: wire::FORMAT, revision: index, value: origin.to_owned().into() };
         batch.put(Key::system(SystemKind::Backup.number(), UNACCEPTED_RESTORE), stored.encode_to_vec());
-        self.write_tenants(&mut batch, index)?;
-        for (record_id, stored) in &self.users {
-            batch.put(Key::system(SystemKind::User.number(), record_id), stored.encode_to_vec());
+        self.write_tenants(amendments.changed_tenants(engine)?, &mut batch, index);
+        for (key, stored) in &self.completed {
+            batch.put(key.clone(), stored.encode_to_vec());
         }
-        for (id, value) in &self.policy_records {
+        for (id, value) in amendments.policy_records() {
             let stored =
                 pb::SystemRecord { format: wire::FORMAT, revision: index, value: value.clone().into() };
             batch.put(Key::system(SystemKind::TenantPolicy.number(), id), stored.encode_to_vec());
@@ -341,6 +306,7 @@ impl Restoration {
         engine.databases().log().raise_term(term)?;
         engine.databases().publish(Some(id), Some(membership), &[admin]);
         engine.databases().checkpoint()?;
+        self.check_own_files()?;
         // From now on a missing log is a loss, not a first start.
         engine.databases().keyring().next_incarnation()?;
         engine.databases().log().close()
@@ -404,9 +370,7 @@ impl DatabaseLoader<'_> {
                 let WrittenImage { note, damage } = writer.finish()?;
                 let slot =
                     engine.databases().tenant_slot(note).expect("its keys were adopted with their tenant");
-                if let Some((lock, error)) = slot.lock().zip(damage) {
-                    lock.record_damaged_image(&error);
-                }
+                damage.iter().for_each(|error| slot.damage().record_on_arrival(error));
                 engine.databases().map_mut().insert(slot);
                 return Ok(());
             }
@@ -420,7 +384,7 @@ impl DatabaseLoader<'_> {
         if id == ADMIN {
             engine.databases().map_mut().enter_all(read_catalog(&instance)?);
         }
-        engine.databases().map_mut().insert(DatabaseSlot::open(instance));
+        engine.databases().map_mut().insert(DatabaseSlot::open(instance, engine.databases().damaged()));
         engine.databases().close_idle(id).map(drop)
     }
 }

@@ -1,5 +1,5 @@
 //! The committed sections of a database that are not in its tables: because the database is a tenant's that this member can't
-//! decrypt, or because the sections are too few to be worth opening or flushing the database.
+//! decrypt, because its files are damaged, or because the sections are too few to be worth opening or flushing the database.
 //!
 //! Each section is one *part*. The newest parts are in memory, like a memtable: the log has them too. A checkpoint stores them
 //! under this member's key of the database, and then the log can be purged. Small backlogs go into a
@@ -14,11 +14,13 @@ use std::{collections::BTreeSet, io::ErrorKind, path::PathBuf, sync::Arc};
 use bytes::{Buf, Bytes};
 use coffer_disk::Disk;
 use coffer_keyring::{DatabaseId, planted};
-use coffer_proto::internal::v1::{BacklogNote, BacklogPart, SealedSection, Section};
+use coffer_proto::internal::v1::{
+    BacklogNote, BacklogPart, RetryRecord, SealedSection, Section, key_change::Value,
+};
 use prost::Message;
 
 use super::{
-    SharedFileWriter, SharedRange,
+    Key, SharedFileWriter, SharedRange,
     opener::{create_dirs, instance_name},
 };
 use crate::{
@@ -139,6 +141,11 @@ impl Backlog {
     /// wall time, streams can pass the database while it is locked.
     pub fn note_section(&mut self, index: u64, wall_ms: i64, sealed: &SealedSection) {
         self.note_time(sealed.time_ms);
+        self.note_entry(index, wall_ms);
+    }
+
+    /// As [`Self::note_section`], without the log time.
+    pub fn note_entry(&mut self, index: u64, wall_ms: i64) {
         self.stored.wall_ms = self.stored.wall_ms.max(wall_ms);
         self.stored.wall_end = self.stored.wall_end.max(index + 1);
     }
@@ -410,6 +417,18 @@ impl BacklogFiles {
 pub fn as_part(section: &Section) -> SealedSection {
     let plain = || SealedSection { bytes: section.encode_to_vec().into(), ..SealedSection::default() };
     section.sealed.clone().unwrap_or_else(plain)
+}
+
+/// As [`as_part`], and an unencrypted section also gets the newest log time in the retry records that it writes. A new leader continues
+/// from that time, without opening the database.
+pub fn as_dated_part(section: &Section) -> SealedSection {
+    let sessions = section.changes.iter().filter(|change| change.key.starts_with(Key::SESSIONS));
+    let times = sessions.filter_map(|change| match &change.value {
+        Some(Value::Whole(bytes)) => RetryRecord::decode(bytes.clone()).ok().map(|record| record.time_ms),
+        _ => None,
+    });
+    let part = as_part(section);
+    SealedSection { time_ms: times.fold(part.time_ms, i64::max), ..part }
 }
 
 /// Encodes a part as it is stored in a file: its length, and then its bytes.

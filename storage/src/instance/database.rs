@@ -47,9 +47,9 @@ pub struct DatabaseInstance {
     closed: AtomicBool,
     /// Set if it is a tenant's, unless it was converted and has been locked since.
     tenant_key: TenantHalf,
-    /// Set if the database is a tenant's.
+    /// Absent in the admin database, and in a database that is not live, such as one that is being received.
     damage: OnceLock<Arc<Damage>>,
-    /// Where corruption is recorded while `damage` is not set. Absent in a database that is not live, such as one that is being received.
+    /// Where the live admin database records corruption.
     damage_record: Option<Arc<DamageRecord>>,
     versions: Mutex<Versions>,
     usage: Usage,
@@ -137,7 +137,7 @@ impl DatabaseInstance {
         Self { tenant_key, ..self }
     }
 
-    /// Makes the instance note corruption in `record`, for as long as the database belongs to no tenant.
+    /// Makes the instance of the admin database note corruption in `record`.
     pub fn with_damage_record(self, record: Arc<DamageRecord>) -> Self {
         Self { damage_record: Some(record), ..self }
     }
@@ -154,7 +154,7 @@ impl DatabaseInstance {
         self.damage.get_or_init(|| damage.clone());
     }
 
-    /// Whether it is a tenant's that was found damaged.
+    /// Whether the database was found damaged, and is out of service. Always false for the admin database.
     pub fn is_damaged(&self) -> bool {
         self.damage.get().is_some_and(|damage| damage.is_found())
     }
@@ -528,7 +528,7 @@ impl DatabaseInstance {
         if error.is_corruption() && self.check_open().is_ok() {
             match (self.damage.get(), &self.damage_record) {
                 (Some(damage), _) => damage.record(&error),
-                (None, Some(record)) => record.note(self.id, &error),
+                (None, Some(record)) => record.note(&error),
                 (None, None) => {}
             }
         }

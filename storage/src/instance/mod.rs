@@ -30,13 +30,13 @@ mod tuning;
 mod usage;
 mod write_pressure;
 
-pub use backlog::{Backlog, BacklogFiles, as_part};
+pub use backlog::{Backlog, BacklogFiles, as_dated_part, as_part};
 pub use catalog::{
     Catalog, CollectionCatalog, Index, SearchIndex, TIME_INDEX, Validator, parse_search_definition,
     parse_view,
 };
 pub use changes::{ChangedKeys, Changes};
-pub use damage::{Damage, DamageReport, RepairStage};
+pub use damage::{Damage, DamageList, DamageReport, DamagedDatabase, RepairStage};
 pub use damage_record::DamageRecord;
 pub use database::{DatabaseInstance, Version};
 pub use dead_keys::{DeadKeys, SkipCount};

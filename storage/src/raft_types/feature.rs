@@ -35,6 +35,10 @@ pub enum Feature {
     DetachedCustomData,
     /// Search indexes have their second format. The commands in earlier logs build the first format.
     SecondSearchFormat,
+    /// The privileges of roles on collections are in objects of their own in backups.
+    DetachedPrivileges,
+    /// A new store of backups gets an id, which is a part of the id of its place in the ledger.
+    StoreIds,
 }
 
 impl Feature {
@@ -46,6 +50,7 @@ impl Feature {
             Self::Tenants | Self::ClusterClock | Self::OwnTokens => 12,
             Self::TenantLifecycle => 13,
             Self::DetachedCustomData | Self::SecondSearchFormat => 14,
+            Self::DetachedPrivileges | Self::StoreIds => 15,
         }
     }
 }

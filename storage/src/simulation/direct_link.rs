@@ -2,10 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CopyAnswer, CopyChunk, ReadExportRequest, RecordVote, copy_step::Step};
 
 use crate::{
-    CopyLink, CopyReceiver, CopySender, StorageError, engine::Engine, raft_types::Vote, read_export,
+    CopyLink, CopyReceiver, CopySender, Repair, StorageError, engine::Engine, raft_types::Vote, read_export,
     snapshot::Snapshot,
 };
 
@@ -14,6 +15,10 @@ pub struct DirectLink {
     to: Arc<Engine>,
     receiver: Option<CopyReceiver>,
     received: Option<Snapshot>,
+    /// The only database to copy, for a repair.
+    pub only: Option<DatabaseId>,
+    /// The result of the last step of a repair's copy.
+    pub repair: Option<Repair>,
     /// The link breaks after so many steps, and the sender then fails with `Cancelled`.
     pub steps_left: usize,
     /// The running members that may have a source snapshot from their time as a leader, by id.
@@ -29,6 +34,8 @@ impl DirectLink {
             to: to.clone(),
             receiver: None,
             received: None,
+            only: None,
+            repair: None,
             steps_left: usize::MAX,
             former_leaders: BTreeMap::new(),
             refusal: None,
@@ -39,7 +46,7 @@ impl DirectLink {
     pub fn send_databases(&mut self, from: &Arc<Engine>) -> Result<CopySender, StorageError> {
         let state = self.call(Step::Start(RecordVote::default()))?.state.unwrap_or_default();
         let receiver = self.to.databases().keyring().member_id().0;
-        let mut sender = CopySender::begin(from, receiver, &state, self)?;
+        let mut sender = CopySender::begin(from, receiver, self.only, &state, self)?;
         sender.send_databases(self).map(|()| sender)
     }
 
@@ -55,9 +62,16 @@ impl DirectLink {
     }
 
     fn receive(&mut self, step: Step) -> Result<CopyAnswer, StorageError> {
-        let receiver = self.receiver.take().map_or_else(|| CopyReceiver::open(&self.to), Ok)?;
+        let receiver = match (self.receiver.take(), self.only) {
+            (Some(receiver), _) => receiver,
+            (None, Some(id)) => CopyReceiver::open_for_repair(&self.to, id)?,
+            (None, None) => CopyReceiver::open(&self.to)?,
+        };
         let Step::Finish(header) = step else { return self.receiver.insert(receiver).take(step) };
-        self.received = Some(receiver.finish(&header)?.1);
+        match self.only {
+            Some(_) => self.repair = Some(Repair::complete(receiver, &header)?),
+            None => self.received = Some(receiver.finish(&header)?.1),
+        }
         Ok(CopyAnswer::default())
     }
 }

@@ -289,7 +289,7 @@ impl Draft {
 }
 
 /// A new folder for images, and what deletes it.
-pub(super) fn temporary_folder(databases: &Databases) -> Result<(PathBuf, Arc<Remains>), StorageError> {
+fn temporary_folder(databases: &Databases) -> Result<(PathBuf, Arc<Remains>), StorageError> {
     let number =
         getrandom::u64().map_err(|error| StorageError::io("name images", std::io::Error::other(error)))?;
     let disk = databases.opener().disk();

@@ -52,11 +52,16 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     // Completed before it becomes visible: a reader sees the old or the new databases, never none.
     let mut databases = DatabaseMap::default();
     for database in &staged.databases {
-        databases.insert(match live.tenant_slot(*database) {
+        let id = DatabaseId(database.database_id);
+        let slot = match live.tenant_slot(*database) {
             Some(locked) => locked,
-            None if database.closed_stats.is_some() => DatabaseSlot::closed(*database),
-            None => DatabaseSlot::open(live.open_instance(DatabaseId(database.database_id), false)?),
-        });
+            None if id == ADMIN => DatabaseSlot::open(live.open_instance(id, false)?, live.damaged()),
+            None => DatabaseSlot::closed(*database, live.damaged()),
+        };
+        if let Some((_, error)) = staged.damaged.iter().find(|(damaged, _)| *damaged == id) {
+            slot.damage().record_on_arrival(error);
+        }
+        databases.insert(slot);
     }
     let admin = databases.get(ADMIN)?.instance().ok_or(StorageError::DatabaseNotFound(ADMIN))?;
     databases.enter_all(read_catalog(&admin)?);
@@ -72,11 +77,6 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     drop(replaced);
     shared_files.forget_all();
     live.work_queues().add_all();
-    // After the switch, or the task that repairs them would not find them.
-    for (id, error) in &staged.damaged {
-        let slot = live.map().get(*id)?;
-        slot.lock().iter().for_each(|lock| lock.record_damaged_image(error));
-    }
     live.forget_closed_versions();
     live.log().use_checkpoint(&record);
     live.set_checkpoint(last.index);
@@ -92,5 +92,5 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     live.wake_system_watchers(true);
     drop(generation_turn);
     live.slots().iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.key_state.request_review());
-    Ok(())
+    live.open_those_with_work()
 }

@@ -22,7 +22,7 @@ pub(crate) use copy::{remove_overtaken_copy, reseal_copy};
 #[cfg(test)]
 pub use images::Images;
 pub use install::install;
-pub use repair::{ImageRepair, send_image};
+pub use repair::Repair;
 pub use replacement::Replacement;
 pub use source::SnapshotSource;
 pub use staged::StagedGeneration;

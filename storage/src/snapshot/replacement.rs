@@ -1,6 +1,6 @@
-//! Replaces all databases of a starting member by a peer's copy, because a database that belongs to no tenant is damaged.
+//! Replaces all databases of a starting member by a peer's copy, because the admin database is damaged.
 //!
-//! Apply can't go on without such a database, so there is no way to repair only that one while the member serves. The member keeps its log
+//! Apply can't go on without that database, so there is no way to repair only that one while the member serves. The member keeps its log
 //! and its vote, and with them every promise that it has made to the replica set.
 //!
 //! Invariant: the damaged databases stay until the copy is complete, and one replacement of the keystore then switches to the copy.

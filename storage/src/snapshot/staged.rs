@@ -22,7 +22,7 @@ pub struct StagedGeneration {
     pub(super) disk: Arc<dyn Disk>,
     /// The position of each database's writes.
     pub(super) databases: Vec<CheckpointDatabase>,
-    /// The databases of tenants whose files have arrived damaged.
+    /// The databases whose files have arrived damaged, or that the sender could not read.
     pub(super) damaged: Vec<(DatabaseId, StorageError)>,
     /// Taken when it is installed.
     pub(super) keys: parking_lot::Mutex<Option<Vec<StagedKey>>>,

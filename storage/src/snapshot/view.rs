@@ -27,7 +27,7 @@ pub struct PinnedDatabases {
 
 /// What a view keeps of one database.
 struct Hold {
-    /// Absent once the database is released.
+    /// Absent once the database is released, and if its open instance was damaged when the view was made.
     pin: Mutex<Option<Arc<LatePin>>>,
     /// Whether the view has opened the database, rather than a request.
     has_opened: AtomicBool,
@@ -37,7 +37,7 @@ struct Hold {
 
 impl Hold {
     fn pin(&self) -> Result<Arc<LatePin>, StorageError> {
-        self.pin.lock().clone().ok_or(StorageError::Busy("this view has been read before"))
+        self.pin.lock().clone().ok_or(StorageError::Busy("a database was damaged, or has been read before"))
     }
 }
 
@@ -62,16 +62,15 @@ impl PinnedDatabases {
         let meta = SnapshotMeta { last_log_id: state.log_id, last_membership: state.membership };
         let mut databases = Vec::new();
         for slot in engine.databases().slots() {
-            let pin = Arc::default();
             // A pin would keep a tenant's key in memory.
             let was_plain = slot.lock().is_none();
-            if was_plain {
-                slot.pin(&pin)?;
-            }
-            databases.push((
-                slot,
-                Hold { pin: Mutex::new(Some(pin)), has_opened: AtomicBool::new(false), was_plain },
-            ));
+            let pin = Arc::default();
+            let pin = match was_plain.then(|| slot.pin(&pin)) {
+                Some(Err(StorageError::Locked(_))) => None,
+                pinned => pinned.transpose().map(|_| Some(pin))?,
+            };
+            databases
+                .push((slot, Hold { pin: Mutex::new(pin), has_opened: AtomicBool::new(false), was_plain }));
         }
         Ok(Self {
             meta,
@@ -225,8 +224,8 @@ impl PinnedDatabases {
         }
     }
 
-    /// Fails if a pinned database was converted and its tenant locked since. The pin keeps the tenant's key in memory, so the
-    /// view must be dropped, or the member would restart to get rid of the key.
+    /// Fails if a pinned database was found damaged since, or was converted and its tenant locked. The view must then be dropped,
+    /// because the pin keeps a repair from replacing the files, and keeps the tenant's key in memory.
     ///
     /// # Errors
     /// `Busy`.
@@ -234,7 +233,7 @@ impl PinnedDatabases {
         let is_pinned = |hold: &Hold| hold.pin.lock().as_ref().is_some_and(|pin| pin.get().is_some());
         match self.databases.iter().any(|(slot, hold)| hold.was_plain && slot.is_refused() && is_pinned(hold))
         {
-            true => Err(StorageError::Busy("a database has become a tenant's, and is locked")),
+            true => Err(StorageError::Busy("a database is damaged, or has become a locked tenant's")),
             false => Ok(()),
         }
     }
@@ -249,10 +248,15 @@ impl PinnedDatabases {
         let (slot, hold) = self.find(id)?;
         let pin = hold.pin()?;
         if pin.get().is_none() {
-            self.engine.upgrade().ok_or(StorageError::Closed)?.databases().reopen(slot)?;
+            let engine = self.engine.upgrade().ok_or(StorageError::Closed)?;
+            engine.databases().reopen(slot)?.ok_or(StorageError::DatabaseNotFound(id))?;
             hold.has_opened.store(true, Ordering::Relaxed);
         }
-        if pin.get().is_some() { Ok(pin) } else { Err(StorageError::DatabaseNotFound(id)) }
+        if pin.get().is_some() {
+            Ok(pin)
+        } else {
+            Err(StorageError::Busy("a database was repaired meanwhile"))
+        }
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CopyAnswer, CopyChunk, CopyState, ReadExportRequest, copy_step::Step};
 
 use super::TestNode;
 use crate::{
-    CopyLink, CopySender, SnapshotSource, StorageError,
+    CopyLink, CopySender, Repair, SnapshotSource, StorageError,
     engine::Engine,
     raft_types::Vote,
     simulation::direct_link::DirectLink,
@@ -36,10 +37,21 @@ pub fn send_copy(from: &TestNode, to: &TestNode) {
     install(&to.engine, &stage_copy(&from.engine, &to.engine).unwrap()).unwrap();
 }
 
+/// Copies one database of the member `from` to the member `to`, whose own is damaged. The copy is not installed yet.
+pub fn stage_repair(from: &TestNode, to: &TestNode, database: u64) -> Result<Repair, StorageError> {
+    let mut link = DirectLink::new(&to.engine);
+    link.only = Some(DatabaseId(database));
+    let sent = link.send_databases(&from.engine).and_then(|sender| sender.finish(&mut link, &senders_vote()));
+    match sent {
+        Ok(_) => Ok(link.repair.expect("the copy has ended")),
+        Err(error) => Err(link.refusal.unwrap_or(error)),
+    }
+}
+
 /// The steps of a whole copy of `from`, for a member that has saved nothing.
 pub fn steps_of_copy(from: &TestNode) -> Vec<Step> {
     let mut link = Recorder(Vec::new());
-    let mut sender = CopySender::begin(&from.engine, 2, &CopyState::default(), &mut link).unwrap();
+    let mut sender = CopySender::begin(&from.engine, 2, None, &CopyState::default(), &mut link).unwrap();
     sender.send_databases(&mut link).unwrap();
     sender.finish(&mut link, &senders_vote()).unwrap();
     link.0

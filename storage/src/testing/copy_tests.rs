@@ -84,7 +84,7 @@ struct Committing<'a> {
 impl Committing<'_> {
     fn attempt(&mut self) -> Result<CopyAnswer, StorageError> {
         let state = self.call(Step::Start(RecordVote::default()))?.state.unwrap();
-        let mut sender = CopySender::begin(&self.leader.engine, 2, &state, self)?;
+        let mut sender = CopySender::begin(&self.leader.engine, 2, None, &state, self)?;
         sender.send_databases(self)?;
         sender.finish(self, &senders_vote())
     }

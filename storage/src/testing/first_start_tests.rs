@@ -86,9 +86,9 @@ fn run(node: &mut TestNode, action: Option<Action>) -> Option<()> {
     Some(())
 }
 
-/// After a crash, the member has all acknowledged data and continues.
-fn check(disk: &SimDisk, acknowledged: u64) -> Result<(), String> {
-    let mut node = start(disk)?;
+/// Starts the member after a crash, and checks that it has all acknowledged data.
+fn resume(disk: &SimDisk, acknowledged: u64) -> Result<TestNode, String> {
+    let node = start(disk)?;
     let end = node.log.last_log_id().map_or(0, |last| last.index + 1);
     if end < acknowledged {
         return Err(format!("the log ends before {end}, and {acknowledged} entries were acknowledged"));
@@ -104,6 +104,12 @@ fn check(disk: &SimDisk, acknowledged: u64) -> Result<(), String> {
             return Err(format!("{} documents of {documents} are there", found.len()));
         }
     }
+    Ok(node)
+}
+
+/// After a crash, the member has all acknowledged data and continues.
+fn check(disk: &SimDisk, acknowledged: u64) -> Result<(), String> {
+    let mut node = resume(disk, acknowledged)?;
     let goes_on = run(&mut node, None).is_some();
     node.crash();
     if goes_on { Ok(()) } else { Err("nothing can be written".to_owned()) }
@@ -152,6 +158,17 @@ fn start_and_write(disk: &SimDisk) -> u64 {
 fn a_first_start_may_end_at_any_operation() {
     let count = at_every_operation(&SimDisk::new(DISK_BYTES), start_and_write, check);
     assert!(count >= 50, "{count} operations");
+}
+
+#[test]
+fn a_power_loss_spares_the_directories_that_a_killed_process_has_created() {
+    at_every_operation(&SimDisk::new(DISK_BYTES), start_and_write, |disk, acknowledged| {
+        let node = resume(disk, acknowledged)?;
+        // From now on, the log is not replayed.
+        node.engine.databases().checkpoint().map_err(|error| error.to_string())?;
+        node.crash();
+        check(&disk.power_loss(acknowledged), acknowledged)
+    });
 }
 
 #[test]

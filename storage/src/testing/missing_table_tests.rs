@@ -1,6 +1,6 @@
 //! A table file vanishes under an open database, after the pool has closed its descriptor.
 
-use std::{fs, path::Path};
+use std::{assert_matches, fs, path::Path};
 
 use bson::{Document, doc};
 use coffer_keyring::{DatabaseId, Keyring};
@@ -93,8 +93,9 @@ fn an_id_in_a_missing_table_is_not_inserted_again_and_the_damage_is_recorded() {
     assert!(!sequencer.is_blocked(node.engine.transactions(), request.term));
     let step = sequencer.sequence(node.engine.transactions(), &request);
     let error = step.map(|step| proposed(step).1).unwrap_err();
-    assert!(error.is_corruption(), "{error}");
-    assert!(node.engine.databases().damage_record().damaged()[&database].contains(".sst"));
+    assert_matches!(error, StorageError::Locked(_));
+    assert!(node.engine.repairs().damaged()[0].report.cause.contains(".sst"));
+    assert!(node.log.failed().borrow().is_none());
 }
 
 #[test]
@@ -102,7 +103,7 @@ fn a_database_with_a_missing_table_does_not_open() {
     let dir = tempfile::tempdir().unwrap();
     let Loss { node, database, .. } = Loss::new(dir.path(), keyring);
     node.crash();
-    let opened =
-        TestNode::try_open(dir.path(), 1).and_then(|node| node.engine.databases().instance(database));
-    assert!(opened.is_err_and(|error| error.is_corruption() && error.to_string().contains(".sst")));
+    let node = TestNode::open(dir.path(), 1);
+    assert_matches!(node.engine.databases().instance(database).err(), Some(StorageError::Locked(_)));
+    assert!(node.engine.repairs().damaged()[0].report.cause.contains(".sst"));
 }

@@ -146,7 +146,7 @@ fn copy_tree(from: &std::path::Path, to: &std::path::Path) {
 }
 
 #[test]
-fn an_older_copy_of_one_database_is_refused() {
+fn an_older_copy_of_one_database_is_not_served() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::open(dir.path(), 1);
     node.append(EntryPayload::Blank);
@@ -164,17 +164,17 @@ fn an_older_copy_of_one_database_is_refused() {
     copy_tree(&copy, &live);
     // Before anything has been read from or written to it.
     let node = TestNode::open(dir.path(), 1);
-    let error = node.engine.databases().instance(DatabaseId(a)).err().expect("it was put back");
-    assert_matches!(&error, StorageError::RolledBack { what } if what.contains(&format!("{a:016x}")));
-    assert!(
-        node.log.failed().borrow().as_ref().is_some_and(|reason| reason.contains("but had")),
-        "the member ends"
-    );
+    let assert_damaged = |node: &TestNode, cause: &str| {
+        assert_matches!(node.engine.databases().instance(DatabaseId(a)).err(), Some(StorageError::Locked(_)));
+        let report = node.engine.repairs().damaged().remove(0).report;
+        assert!(report.is_corruption && report.cause.contains(cause), "{report:?}");
+        assert!(node.log.failed().borrow().is_none());
+    };
+    assert_damaged(&node, "but had");
     node.crash();
     // A missing directory is not a new database either.
     std::fs::remove_dir_all(&live).unwrap();
-    let error = TestNode::try_open(dir.path(), 1).err().expect("it is gone");
-    assert_matches!(error, StorageError::RolledBack { .. });
+    assert_damaged(&TestNode::open(dir.path(), 1), "is missing");
 }
 
 #[test]

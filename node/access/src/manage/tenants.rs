@@ -8,9 +8,9 @@ use coffer_document::ErrorCode;
 use coffer_keyring::TenantId;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::tenants::{Logins, store};
-use coffer_proto::internal::v1::{GrantedRole, TenantRecord};
+use coffer_proto::internal::v1::{GrantedRole, RevokedRole, TenantRecord};
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError, Serving, linearize};
-use coffer_storage::{TenantRecords, user_tag};
+use coffer_storage::{TenantRecords, role_tag, user_tag};
 use tokio::sync::MutexGuard;
 use tokio::time::timeout_at;
 
@@ -23,6 +23,9 @@ use crate::users::{UserName, Users};
 
 /// How many dropped users a tenant's record lists. They take half of the 64 KiB that a record can have.
 const MAX_DROPPED_USERS: usize = 4000;
+
+/// How many revoked roles a tenant's record lists. They take an eighth of a record.
+const MAX_REVOKED_ROLES: usize = 500;
 
 /// Refuses new grants that would give nothing now, or something to a later tenant of the same name.
 pub(super) fn check_new_grants(serving: &Serving, before: &Users, after: &Users) -> Result<(), ServiceError> {
@@ -135,7 +138,7 @@ async fn store_revocation(
     deadline: &Deadline,
 ) -> Result<(), ServiceError> {
     let serving = access.member.serving()?;
-    note_dropped_users(&serving, tenant, before, after).await?;
+    note_revoked(&serving, tenant, before, after).await?;
     let records = Record::differences(before, after);
     let count = records.len();
     for record in records {
@@ -152,9 +155,9 @@ async fn store_revocation(
     Ok(())
 }
 
-/// Lists the users that `after` lacks in the tenant's record, so that an erasure finds their `customData` in the backups. This
-/// must precede their drop, after which a retry would not know them.
-async fn note_dropped_users(
+/// Lists in the tenant's record the users that `after` lacks, and the roles that lose privileges on collections, so that an erasure finds
+/// the `customData` and those privileges in the backups. This must precede the change, after which a retry would not know them.
+async fn note_revoked(
     serving: &Serving,
     tenant: &TenantRecord,
     before: &Users,
@@ -162,13 +165,22 @@ async fn note_dropped_users(
 ) -> Result<(), ServiceError> {
     let dropped = before.by_name.iter().filter(|(name, _)| !after.by_name.contains_key(name));
     let tags = BTreeSet::from_iter(dropped.map(|(_, user)| user_tag(user)));
-    if tags.is_empty() {
+    let last_revision = serving.engine.databases().published_index();
+    let revoked = Vec::from_iter(before.roles.0.iter().filter_map(|(name, role)| {
+        let tag = role_tag(role)?;
+        let is_kept = after.roles.0.get(name).is_some_and(|kept| role_tag(kept) == Some(tag));
+        (!is_kept).then_some(RevokedRole { tag, last_revision })
+    }));
+    if tags.is_empty() && revoked.is_empty() {
         return Ok(());
     }
     let note = |tenant: &mut TenantRecord| {
         let listed = BTreeSet::from_iter(tenant.dropped_users.iter().copied());
         tenant.dropped_users.extend(tags.difference(&listed));
         tenant.dropped_users.truncate(MAX_DROPPED_USERS);
+        tenant.revoked_roles.retain(|listed| revoked.iter().all(|role| role.tag != listed.tag));
+        tenant.revoked_roles.extend(&revoked);
+        tenant.revoked_roles.truncate(MAX_REVOKED_ROLES);
         Ok(())
     };
     store::edit(serving, tenant, note).await.map(drop)

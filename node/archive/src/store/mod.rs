@@ -25,6 +25,9 @@ use crate::error::{ArchiveError, Result};
 /// Marks a store. The mount point of a share that is not mounted lacks it.
 pub const MARKER: &str = "store.json";
 
+/// The folder with the [ids](Store::ids) of a store.
+const IDS: &str = "ids/";
+
 /// Largest object that is read: a pack or a segment, and the largest log entry beyond it.
 pub const MAX_OBJECT_BYTES: usize = 128 << 20;
 
@@ -194,6 +197,23 @@ impl Store {
             Some(_) => Ok(()),
             None => self.put(MARKER, Bytes::from_static(b"{\"coffer_backup_store\":1}\n"), None),
         }
+    }
+
+    /// The ids that the replica set `cluster` has given this store. There are several only if stores were merged. An id is the name of
+    /// an object, so it stays readable in an archive storage class.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn ids(&self, cluster: &ClusterId) -> Result<Vec<String>> {
+        Ok(self.list(&format!("{IDS}{cluster}/"))?.into_iter().map(|object| object.name).collect())
+    }
+
+    /// Notes that the replica set `cluster` knows this store by the id `id`.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn add_id(&self, cluster: &ClusterId, id: &str) -> Result<()> {
+        self.put(&format!("{IDS}{cluster}/{id}"), Bytes::from_static(b"\n"), None)
     }
 
     /// Checks that this place is a store, so that what it lacks is really gone.

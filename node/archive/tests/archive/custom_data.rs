@@ -22,7 +22,7 @@ fn a_deleted_or_damaged_object_costs_only_its_own_user_the_data() {
     let wanted = Vec::from_iter(versions.iter().map(|one| DetachedCustomData { data: Bytes::new(), ..*one }));
     assert_eq!(set.chain.read_custom_data(wanted.clone()).unwrap(), versions);
 
-    place.delete_custom_data(&place.custom_data_of(&[1]).unwrap()).unwrap();
+    place.delete_custom_data(&place.custom_data_of(&[(1, u64::MAX)].into()).unwrap()).unwrap();
     let object = |revision: u64| place.name(format_args!("users/{:016x}-{revision:016x}", revision / 2));
     let of_another_user = place.store.require(&object(39)).unwrap();
     assert!(!contains(&of_another_user, MARKER.as_bytes()));

@@ -1,7 +1,7 @@
 //! Restores a database or a collection into the running replica set.
 //!
-//! The leader restores the database into a scratch directory, and copies it into hidden collections. These get their names only when all
-//! are complete. A restore never replaces an existing collection.
+//! The leader restores the database into a scratch directory, and copies it into hidden collections. When all are complete, one log
+//! entry gives them their names. A restore never replaces an existing collection.
 
 use std::sync::Arc;
 
@@ -9,21 +9,21 @@ use coffer_archive::{ArchiveError, Target};
 use coffer_commands::tenants::await_opening;
 use coffer_commands::write::validate_target;
 use coffer_document::{validate_database_name, validate_namespace};
-use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{BackupRecord, RenameCollection, RestoreRecord};
+use coffer_proto::internal::v1::{BackupRecord, RestoreRecord};
 use coffer_proto::v1::{RestoreJob, StartRestoreRequest};
 use coffer_replica::system_records::{Expect, remove};
-use coffer_replica::{Deadline, ServiceError, Serving};
+use coffer_replica::{Deadline, PausePoint, ServiceError, Serving};
+use coffer_storage::sequencer::{Switch, SwitchKind};
 use coffer_storage::{StorageError, SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
 
 use super::leading;
 use super::settings::invalid;
 use crate::backups::Backups;
-use crate::error::{Result, refuse};
+use crate::error::{BackupError, Result, refuse};
 use crate::extract::{ERASURE_ORDERED, Extract, Extracted};
 use crate::record::{self, RAFT_LIMIT, edit, next_id, open_chains, require_store, short};
 use crate::scratch::ScratchHost;
-use crate::staging::{ENTRY_LIMIT, PieceSender, Staged, Staging};
+use crate::staging::{ENTRY_LIMIT, PieceSender, Staging, applied_switch};
 use crate::worker::in_background;
 
 /// How many restores the backup record keeps, including the running restore.
@@ -130,23 +130,9 @@ struct Restore {
 
 impl Restore {
     async fn run(mut self, record: BackupRecord) {
-        let copied = self.copy(record).await;
-        self.job.collections = self.staging.collections.len() as u64;
-        self.job.documents = self.staging.documents;
-        if let Err(error) = copied {
-            self.job.failure = short(&error.to_string());
-            self.staging.discard().await;
-        }
-        self.job.finished_ms = self.serving.now_ms();
-        let outcome = if self.job.failure.is_empty() { "is complete" } else { "has failed" };
-        self.backups.audit(format!("the restore {} {outcome}", self.job.id));
-        let finish = |record: &mut BackupRecord| {
-            let jobs = record.restores.iter_mut().flat_map(|restore| &mut restore.job);
-            jobs.filter(|job| job.id == self.job.id).for_each(|job| job.clone_from(&self.job));
-            Ok(())
-        };
-        // If this term ends first, the next leader records the restore as failed.
-        while self.leads() && edit(&self.serving, finish).await.is_err() {
+        let failure = self.restore(record).await.err();
+        // If this term ends first, the next leader records the outcome.
+        while self.leads() && self.finish(failure.as_ref()).await.is_err() {
             tokio::time::sleep(RAFT_LIMIT / 10).await;
         }
     }
@@ -155,6 +141,60 @@ impl Restore {
         self.serving.term() == self.term
     }
 
+    async fn restore(&mut self, record: BackupRecord) -> Result<()> {
+        self.copy(record).await?;
+        // The next leader reports these counts if it finds the switch applied.
+        self.save().await?;
+        let deadline = Deadline::after(ENTRY_LIMIT);
+        await_opening(&self.backups.commands, &self.request.to_database, &deadline).await?;
+        let staged = self.staging.names();
+        let paused =
+            self.serving.pause_writes(staged.keys().copied().collect(), self.term, &deadline).await?;
+        self.serving
+            .engine
+            .databases()
+            .gate()
+            .admit(&self.request.to_database)
+            .map_err(ServiceError::from)?;
+        paused.switch(Switch { id: self.job.id, term: self.term, staged, kind: self.switch_kind() }).await?;
+        self.serving.reach(PausePoint::RestoreSwitched).await;
+        Ok(())
+    }
+
+    fn switch_kind(&self) -> SwitchKind {
+        if self.request.collection.is_empty() { SwitchKind::Database } else { SwitchKind::Collection }
+    }
+
+    /// Records the outcome. The record of the switch decides, because a switch can take effect after its proposal has timed out.
+    async fn finish(&mut self, failure: Option<&BackupError>) -> Result<()> {
+        record::latest(&self.serving).await?;
+        if let Some(failure) = failure
+            && applied_switch(&self.serving, self.switch_kind(), self.job.id)?.is_none()
+        {
+            self.job.failure = short(&failure.to_string());
+            self.staging.discard().await;
+        }
+        self.job.finished_ms = self.serving.now_ms();
+        self.save().await?;
+        let outcome = if self.job.failure.is_empty() { "is complete" } else { "has failed" };
+        self.backups.audit(format!("the restore {} {outcome}", self.job.id));
+        Ok(())
+    }
+
+    /// Stores the job in the backup record, unless a later leader has ended the job.
+    async fn save(&self) -> Result<()> {
+        let replace = |record: &mut BackupRecord| {
+            let jobs = record.restores.iter_mut().flat_map(|restore| &mut restore.job);
+            let own = jobs.filter(|job| job.id == self.job.id && job.finished_ms == 0);
+            own.for_each(|job| job.clone_from(&self.job));
+            Ok(())
+        };
+        edit(&self.serving, replace).await?;
+        self.serving.reach(PausePoint::RestoreSaved).await;
+        Ok(())
+    }
+
+    /// Copies the requested collections into staged collections.
     async fn copy(&mut self, record: BackupRecord) -> Result<()> {
         let target = Target::from(self.request.target);
         if open_chains(&record).next().is_some() {
@@ -164,12 +204,14 @@ impl Restore {
         // Ends the thread, and so deletes the scratch directory, if this future fails or is dropped.
         let _cancel_on_return = cancel.clone().drop_guard();
         let (sender, mut pieces) = PieceSender::channel(cancel.clone());
-        let host = ScratchHost::new(&self.backups, &self.serving, cancel.clone());
+        let host = ScratchHost::new(&self.backups, &self.serving, cancel.clone())?;
         let backups = self.backups.clone();
         let request = self.request.clone();
         let reader = tokio::spawn(in_background(move || read(&backups, &host, &record, &request, &sender)));
         while let Some(piece) = pieces.recv().await {
             self.staging.add(piece).await?;
+            self.job.collections = self.staging.collections.len() as u64;
+            self.job.documents = self.staging.documents;
         }
         let outcome = reader.await.map_err(|_| ArchiveError::Cancelled)?;
         // Only an erasure cancels the work of a member that keeps running.
@@ -181,17 +223,6 @@ impl Restore {
         self.job.notes.extend(
             self.staging.has_removed_expiry.then(|| WITHOUT_EXPIRY.to_owned()).into_iter().chain(note),
         );
-        check_free(&self.serving, &self.request)?;
-        for Staged { database, temporary_name, name } in self.staging.collections.clone() {
-            let rename = RenameCollection {
-                database_id: database.0,
-                name: temporary_name,
-                to: name,
-                drop_target: false,
-                target: None,
-            };
-            self.staging.put(Action::RenameCollection(rename)).await?;
-        }
         Ok(())
     }
 }

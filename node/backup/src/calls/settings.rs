@@ -13,6 +13,7 @@ use coffer_proto::v1::{
     StartBackupRequest,
 };
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
+use coffer_storage::Feature;
 use futures::future::join_all;
 
 use super::status::{public_job, require_running, status};
@@ -59,8 +60,10 @@ pub async fn set(
         Some(store) => {
             let store = complete(backups, &serving, store)?;
             let mut warnings = try_everywhere(backups, &store, changed.expire).await?;
+            let identity = identify(backups, &serving, &before, &store).await?;
             warnings.extend(lock_warning(&before, &store));
-            (Some(store), warnings)
+            // `enter` gives the store its number.
+            (Some(StoreRecord { id: 0, location: Some(store), identity }), warnings)
         }
         None => (require_store(&before).map(|()| None)?, Vec::new()),
     };
@@ -79,10 +82,19 @@ pub async fn set(
             shipped.err().map(|error| format!("the previous store may lack the last writes: {error}")),
         );
     }
-    for location in before.stores.iter().rev().skip(1).filter_map(|former| former.location.as_ref()) {
-        if forgotten.as_ref().is_some_and(|url| url.to_string() == location.url) {
-            ledger::note_leaving_store(backups, &serving, location).await?;
+    for former in before.stores.iter().rev().skip(1) {
+        if forgotten.as_ref().is_some_and(|url| url.to_string() == address(former).0) {
+            ledger::note_leaving_store(backups, &serving, former).await?;
         }
+    }
+    let replaced = before.stores.iter().find(|known| store.iter().any(|store| replaces(store, known)));
+    if let Some(replaced) = replaced {
+        ledger::note_leaving_store(backups, &serving, replaced).await?;
+        warnings.push(format!(
+            "another store is at {} than before, so the earlier backups there are forgotten: erasures stay pending until that \
+             store is back, or is attested as destroyed",
+            address(replaced).0
+        ));
     }
     let change = |record: &mut BackupRecord| {
         if record.stores.is_empty() {
@@ -99,13 +111,14 @@ pub async fn set(
         }
         record.policy = Some(changed.into());
         record.next_store = None;
+        record.next_store_identity.clear();
         forgotten.iter().try_for_each(|url| forget(record, &url.to_string()))?;
         store.iter().try_for_each(|store| enter(record, store))?;
         schedule::advance(record, Moment { now_ms: serving.now_ms(), cmk: &cmk });
         Ok(())
     };
     let (record, ()) = edit(&serving, change).await?;
-    if forgotten.is_some() {
+    if forgotten.is_some() || replaced.is_some() {
         // Record the store's departure in the ledger now, so that the store doesn't count as a holder of
         // tenants that are created later. If this update fails, the leader's next round retries.
         drop(ledger::update(backups, &serving).await);
@@ -220,32 +233,79 @@ async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: 
     }
 }
 
-/// Notes that the backups will move to `location`, unless that is the current store. The current store gets no log after the move, so
+/// Returns the id of the store at `location`, and writes a new id into a store that this replica set has never used. The id is empty for a
+/// store that a release before 0.5.0 has set up.
+async fn identify(
+    backups: &Backups,
+    serving: &Serving,
+    record: &BackupRecord,
+    location: &BackupStore,
+) -> Result<String> {
+    if !serving.features().has(Feature::StoreIds) {
+        return Ok(String::new());
+    }
+    let store = backups.new_store(location)?;
+    let cluster = backups.member.identity().cluster_id.clone();
+    let known = record.stores.iter().find(|known| address(known) == (&location.url, &location.endpoint));
+    let known_id = known.map(|known| known.identity.clone());
+    blocking(move || {
+        let mut ids = store.ids(&cluster)?;
+        if let Some(id) = known_id.clone().filter(|id| ids.contains(id)).or_else(|| ids.pop()) {
+            return Ok(id);
+        }
+        let has_chains =
+            store.list(&format!("{cluster}/"))?.iter().any(|folder| folder.name.parse::<u64>().is_ok());
+        // A store with chains and without an id is older than ids, or somebody has deleted its id.
+        let id =
+            if has_chains { known_id.unwrap_or_default() } else { format!("{:016x}", rand::random::<u64>()) };
+        if !id.is_empty() {
+            store.add_id(&cluster, &id)?;
+        }
+        Ok(id)
+    })
+    .await
+}
+
+/// The URL and the endpoint of `store`.
+fn address(store: &StoreRecord) -> (&str, &str) {
+    store.location.as_ref().map_or(("", ""), |location| (&location.url, &location.endpoint))
+}
+
+/// Whether `new` is another store than `known` at the same URL, such as an empty share where the earlier one was mounted.
+fn replaces(new: &StoreRecord, known: &StoreRecord) -> bool {
+    address(new) == address(known) && new.identity != known.identity
+}
+
+/// Notes that the backups will move to `store`, unless that is the current store. The current store gets no log after the move, so
 /// only this note can tell a restore from that store about the later backups.
-fn announce_move(record: &mut BackupRecord, location: &BackupStore) -> Result<()> {
+fn announce_move(record: &mut BackupRecord, store: &StoreRecord) -> Result<()> {
     let current_id = |record: &BackupRecord| record.stores.last().map(|store| store.id);
     let mut moved = record.clone();
     // A move that is refused for the limit on stores is refused later, when a forgotten store may have made room.
-    if enter(&mut moved, location).is_err() || current_id(&moved) != current_id(record) {
-        record.next_store = Some(location.clone());
+    if enter(&mut moved, store).is_err() || current_id(&moved) != current_id(record) {
+        record.next_store.clone_from(&store.location);
+        record.next_store_identity.clone_from(&store.identity);
     }
     Ok(())
 }
 
-/// Makes `location` the current store. A store with a known URL and endpoint keeps its id and its chains,
-/// even if its credentials have changed.
-fn enter(record: &mut BackupRecord, location: &BackupStore) -> Result<()> {
-    let is_same = |known: &BackupStore| (&known.url, &known.endpoint) == (&location.url, &location.endpoint);
-    let known = record.stores.extract_if(.., |store| store.location.as_ref().is_some_and(is_same)).next();
-    let id =
-        known.map_or(record.stores.iter().map(|store| store.id + 1).max().unwrap_or(1), |known| known.id);
+/// Makes `new` the current store. A known store keeps its number and its chains, even if its credentials have changed. A store that
+/// `new` [`replaces`] is forgotten.
+fn enter(record: &mut BackupRecord, new: &StoreRecord) -> Result<()> {
+    let mut id = record.stores.iter().map(|store| store.id + 1).max().unwrap_or(1);
+    let known = record.stores.extract_if(.., |store| address(store) == address(new)).next();
+    match known {
+        Some(known) if replaces(new, &known) => forget_number(record, known.id),
+        Some(known) => id = known.id,
+        None => {}
+    }
     record.stores.retain(|store| record.chains.iter().any(|chain| chain.store == store.id));
     if record.stores.len() >= MAX_STORES {
         return Err(refuse(format!(
             "{MAX_STORES} stores have backups, which is the limit: let those of one expire, or use `coffer backup forget URL`"
         )));
     }
-    record.stores.push(StoreRecord { id, location: Some(location.clone()) });
+    record.stores.push(StoreRecord { id, ..new.clone() });
     Ok(())
 }
 
@@ -257,10 +317,17 @@ fn forget(record: &mut BackupRecord, url: &str) -> Result<()> {
     let id = found.map(|store| store.id).ok_or_else(|| {
         invalid(format!("{url} is not a former store: `coffer backup progress` lists them"))
     })?;
-    record.stores.retain(|store| store.id != id);
-    record.chains.retain(|chain| chain.store != id);
-    record.deletions.retain(|deletion| deletion.store != id);
+    forget_number(record, id);
     Ok(())
+}
+
+/// Removes the store with the number `id` from `record`, with its chains, its deletions and its running job.
+fn forget_number(record: &mut BackupRecord, id: u32) {
+    record.stores.retain(|store| store.id != id);
+    let chains =
+        Vec::from_iter(record.chains.extract_if(.., |chain| chain.store == id).map(|chain| chain.id));
+    record.job.take_if(|job| chains.contains(&job.chain));
+    record.deletions.retain(|deletion| deletion.store != id);
 }
 
 /// Starts a backup on demand. The backup replaces a running restore test.

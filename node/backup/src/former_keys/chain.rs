@@ -2,18 +2,23 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
 
-use coffer_archive::{ArchiveError, Chain, Cmks, ListedChain, Manifest, WrapName, time_text};
+use coffer_archive::{ArchiveError, Chain, Cmks, ListedChain, Manifest, RestorePlan, WrapName, time_text};
 use coffer_keyring::secret::SecretArena;
 use coffer_proto::internal::v1::{
     ChainRecord, ConversionSecret, DroppedDatabase, ErasedTenant, TenantRecord,
 };
 use coffer_proto::v1::ObjectLock;
+use coffer_storage::TenantRecords;
 
 use super::Obstacle;
 use crate::error::{Result, refuse};
+use crate::history::{HistoricId, History, Recovery};
 use crate::leader::tenant_wraps::{Listing, is_outdated};
-use crate::shipped_log::last_term_from;
+use crate::replay::replay;
+use crate::scratch::Scratch;
 
 /// A chain whose key is unwrapped, with the list of the tenants' wraps in that chain.
 pub(super) struct OpenedChain {
@@ -21,9 +26,8 @@ pub(super) struct OpenedChain {
     record: ChainRecord,
     /// False for a chain in a forgotten store, and for a chain whose history this replica set has left.
     is_recorded: bool,
-    /// The first log index at which this chain's history differs from the running replica set's, after a restore or a recovery; otherwise
-    /// `u64::MAX`. The ids of databases are log indexes, so from that index on an id means another database in each of the two histories.
-    pub(super) fork_index: u64,
+    /// Tells what the ids of this chain's databases mean to the running replica set.
+    pub(super) history: History,
     listed: ListedChain,
     /// Why `listed` lacks a manifest or the newest head, if the listing is incomplete.
     why_unread: Option<ArchiveError>,
@@ -33,6 +37,8 @@ pub(super) struct OpenedChain {
     opened_ms: i64,
     /// The notes of dropped databases, which are read when an erasure needs them.
     dropped: OnceCell<Result<Vec<DroppedDatabase>, ArchiveError>>,
+    /// The tenants at the end of an abandoned chain, which are read when an erasure needs them.
+    last_tenants: OnceCell<Arc<TenantRecords>>,
 }
 
 /// Opens the chains of one place of the ledger, with the settings that all of these chains share.
@@ -41,11 +47,10 @@ pub(super) struct ChainOpener {
     pub(super) cmks: Cmks,
     /// The store's object lock.
     pub(super) lock: ObjectLock,
-    /// The first log index that a predecessor doesn't share with this replica set; `u64::MAX` for this
-    /// replica set's own chains.
-    pub(super) fork_index: u64,
-    /// The log index and the term of each recovery from a survivor, in the replica set that has written the chains.
-    pub(super) recoveries: Vec<(u64, u64)>,
+    /// For the chains of a predecessor: the first log index that the predecessor doesn't share with this replica set.
+    pub(super) left_at: Option<u64>,
+    /// The recoveries of the replica set that has written the chains.
+    pub(super) recoveries: Vec<Recovery>,
     pub(super) now_ms: i64,
 }
 
@@ -68,23 +73,21 @@ impl ChainOpener {
             ..ChainRecord::default()
         });
         let chain = listed.open(&self.cmks)?;
-        let mut fork_index = self.fork_index;
-        for (log_index, term) in &self.recoveries {
-            // A recovery without the backups leaves chains behind that the lost members have continued.
-            if last_term_from(&listed, *log_index, || Ok(chain.clone()))?.is_some_and(|last| last < *term) {
-                fork_index = fork_index.min(*log_index);
-            }
-        }
+        let history = self
+            .left_at
+            .into_iter()
+            .fold(History::of_chain(&listed, &chain, &self.recoveries)?, History::left_at);
         Ok(OpenedChain {
             record,
-            is_recorded: recorded.is_some() && fork_index == u64::MAX,
-            fork_index,
+            is_recorded: recorded.is_some() && history == History::default(),
+            history,
             chain,
             wraps: listed.place.tenant_wraps()?,
             listed,
             why_unread,
             opened_ms: self.now_ms,
             dropped: OnceCell::new(),
+            last_tenants: OnceCell::new(),
         })
     }
 }
@@ -104,10 +107,30 @@ impl OpenedChain {
             if conversions.replica_set == self.listed.place.cluster.as_str() {
                 let until_ms =
                     if conversions.converted_ms == 0 { i64::MAX } else { conversions.converted_ms };
-                converted.extend(conversions.databases.iter().map(|id| (*id, until_ms)));
+                let ids = conversions.databases.iter().map(|id| HistoricId::Predecessor(*id));
+                converted.extend(ids.filter_map(|id| self.history.id_of(id)).map(|id| (id, until_ms)));
             }
         }
         converted
+    }
+
+    /// The databases that `tenant` had converted by the end of this chain, if a recovery has abandoned the chain. The running replica set
+    /// has never heard of those conversions. Restores the admin database into a temporary directory below `parent`.
+    pub(super) fn lost_conversions(&self, tenant: &TenantRecord, parent: &Path) -> Result<Vec<u64>> {
+        let Some(backup) = self.listed.backups.last().filter(|_| self.history.is_abandoned()) else {
+            return Ok(Vec::new());
+        };
+        let tenants = match self.last_tenants.get() {
+            Some(tenants) => tenants,
+            None => {
+                let scratch = Scratch::new(parent)?;
+                let plan = RestorePlan::longest(&self.listed, backup);
+                replay(&plan, &self.chain, &scratch.restoration, |_, _, _| false, |_| Ok(()))?;
+                let tenants = scratch.restoration.engine().system().tenants()?;
+                self.last_tenants.get_or_init(|| tenants)
+            }
+        };
+        Ok(tenants.with_id(tenant.id).map(|(last, _)| last.converted_databases.clone()).unwrap_or_default())
     }
 
     /// The databases that an unrecorded chain's own notes give to `tenant`. The tenant's record may not know those databases.
@@ -232,7 +255,7 @@ impl OpenedChain {
         }))
     }
 
-    /// Deletes all wraps of `tenant`, the `customData` of the tenant's dropped users, and the keys of the databases in `note`. Stores the note
+    /// Deletes all wraps of `tenant`, the detached parts of the tenant's users and roles, and the keys of the databases in `note`. Stores the note
     /// first, so that restores leave the tenant out.
     pub(super) fn erase(&self, tenant: &TenantRecord, note: &ErasedTenant) -> Result<Option<Obstacle>> {
         if !self.is_recorded
@@ -246,7 +269,14 @@ impl OpenedChain {
         for id in &note.databases {
             readable.extend(self.chain.has_keys(*id)?.then_some(*id));
         }
-        let custom_data = self.listed.place.custom_data_of(&tenant.dropped_users)?;
+        let users = tenant.dropped_users.iter().map(|tag| (*tag, u64::MAX));
+        // The revisions of another history can't be compared with those of the running replica set.
+        let is_forked = self.history != History::default();
+        let roles = tenant
+            .revoked_roles
+            .iter()
+            .map(|role| (role.tag, if is_forked { u64::MAX } else { role.last_revision }));
+        let custom_data = self.listed.place.custom_data_of(&users.chain(roles).collect())?;
         let has_objects = !wraps.is_empty() || !readable.is_empty() || !custom_data.is_empty();
         if let Some(lock) = self.lock().filter(|_| has_objects) {
             return Ok(Some(lock));
@@ -270,7 +300,7 @@ impl OpenedChain {
 
     /// Whether `database` means the same database in this chain as in the running replica set.
     fn shares(&self, database: u64) -> bool {
-        database < self.fork_index
+        self.history.identify(database).live().is_some()
     }
 
     fn is_encrypted(&self) -> bool {

@@ -1,10 +1,10 @@
 //! One pass of cleanups over all chains in some stores. All calls block.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use coffer_archive::store::Store;
 use coffer_archive::{Catalog, ChainPlace, time_text};
-use coffer_keyring::{ClusterId, DatabaseId};
+use coffer_keyring::ClusterId;
 use coffer_keys::tenants::store::is_erased;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ErasedTenant, PlaceRecord, TenantRecord};
 use coffer_storage::{ADMIN, Engine, TenantRecords};
@@ -13,13 +13,11 @@ use super::chain::{ChainOpener, OpenedChain};
 use super::{Obstacle, SweptStore};
 use crate::backups::Backups;
 use crate::error::{BackupError, Result, refuse};
+use crate::history::{HistoricId, History};
 use crate::ledger::{Ledger, store_place_id};
 
 /// The chains of one place, each with the chain's id. A chain that can't be opened has an error instead.
 type Chains = Vec<(u64, Result<OpenedChain>)>;
-
-/// The notes of one erasure, by the log index at which the history of the notes' chains forks.
-type ErasureNotes = BTreeMap<u64, ErasedTenant>;
 
 /// The opened chains of some places, which all have backups of the same replica set.
 pub(super) struct Sweep<'a> {
@@ -61,7 +59,7 @@ impl<'a> Sweep<'a> {
     ) -> Self {
         let mut sweep = Self { backups, live, record, places: Vec::new() };
         for store in &record.stores {
-            let id = store_place_id(ledger.replica_set(), &store.location.clone().unwrap_or_default());
+            let id = store_place_id(ledger.replica_set(), store);
             // A store that was added since the ledger was read is left to the next sweep.
             let Some(place) = ledger.place(&id) else { continue };
             let recorded = Vec::from_iter(record.chains.iter().filter(|chain| chain.store == store.id));
@@ -133,13 +131,19 @@ impl<'a> Sweep<'a> {
         recorded: &[&ChainRecord],
     ) -> Result<Chains> {
         let cluster = cluster_id(place)?;
+        if !place.store_identity.is_empty() && !store.ids(&cluster)?.contains(&place.store_identity) {
+            return Err(refuse(
+                "another store is at this URL by now: mount the store that had the backups. If those were destroyed, run \
+                 `coffer backup set` again, and attest the former store with `coffer tenant attest`",
+            ));
+        }
         let mut accepted = self.record.clone();
         let with_key = |key: &String| ChainRecord { cmk_arn: key.clone(), ..ChainRecord::default() };
         accepted.chains.extend(place.chain_keys.iter().map(with_key));
         let opener = ChainOpener {
             cmks: self.backups.cmks(&accepted),
             lock: place.store.clone().unwrap_or_default().lock(),
-            fork_index: if ledger.is_of_predecessor(place) { place.left_index } else { u64::MAX },
+            left_at: ledger.is_of_predecessor(place).then_some(place.left_index),
             recoveries: ledger.recoveries_of(&place.replica_set),
             now_ms: self.backups.member.now_ms(),
         };
@@ -166,13 +170,13 @@ impl<'a> Sweep<'a> {
 
     /// Does the next step for a tenant in each chain, also if another chain fails. `stored` is the tenant's record with its revision.
     pub(super) fn run(&self, stored: &(TenantRecord, u64)) -> Vec<SweptStore> {
-        let notes = is_erased(&stored.0).then(|| self.erasure_notes(&stored.0)).transpose();
+        let erased = is_erased(&stored.0).then(|| self.databases_of(&stored.0)).transpose();
         let sweep_place = |place: &OpenedPlace| {
             let deletions_before = place.deletions();
-            let obstacle = match (&place.chains, &notes) {
+            let obstacle = match (&place.chains, &erased) {
                 (Err(error), _) | (_, Err(error)) => Some(Obstacle::of_error("", error)),
-                (Ok(chains), Ok(notes)) => {
-                    self.clean(chains, stored, notes.as_ref()).or_else(|| place.listing_obstacle())
+                (Ok(chains), Ok(erased)) => {
+                    self.clean(chains, stored, erased.as_ref()).or_else(|| place.listing_obstacle())
                 }
             };
             let has_deleted = place.deletions() != deletions_before;
@@ -181,13 +185,13 @@ impl<'a> Sweep<'a> {
         self.places.iter().map(sweep_place).collect()
     }
 
-    /// Does one tenant's cleanup step in the `chains` of one place. `notes` is present if the tenant is
-    /// erased. Returns the obstacle that keeps the step from completing, if any.
+    /// Does one tenant's cleanup step in the `chains` of one place. If the tenant is erased, `erased` has
+    /// its databases. Returns the obstacle that keeps the step from completing, if any.
     fn clean(
         &self,
         chains: &Chains,
         stored: &(TenantRecord, u64),
-        notes: Option<&ErasureNotes>,
+        erased: Option<&BTreeSet<HistoricId>>,
     ) -> Option<Obstacle> {
         let tenant = &stored.0;
         let last_job = tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.last_job);
@@ -197,8 +201,10 @@ impl<'a> Sweep<'a> {
             Vec::from_iter(running.map(|job| Obstacle::of(format!("backup {} is running", job.id))));
         for (id, opened) in chains {
             let failed = |error: &BackupError| Some(Obstacle::of_error(&format!("chain {id}: "), error));
-            let done = opened.as_ref().map(|opened| match (notes, &tenant.conversion_secret) {
-                (Some(notes), _) => opened.erase(tenant, &notes[&opened.fork_index]),
+            let done = opened.as_ref().map(|opened| match (erased, &tenant.conversion_secret) {
+                (Some(databases), _) => {
+                    opened.erase(tenant, &erasure_note(tenant, databases, &opened.history))
+                }
                 (None, Some(conversion)) => opened.seal_converted_keys(stored, conversion),
                 (None, None) => opened.keep_present_key(stored),
             });
@@ -215,45 +221,48 @@ impl<'a> Sweep<'a> {
         self.places.iter().flat_map(|place| &place.chains).flatten().flat_map(|(_, opened)| opened)
     }
 
-    /// The notes of the erasure of `tenant`, with a note for each history that the swept chains have.
-    fn erasure_notes(&self, tenant: &TenantRecord) -> Result<ErasureNotes> {
-        let forks = BTreeSet::from_iter(self.opened_chains().map(|opened| opened.fork_index));
-        forks.into_iter().map(|fork_index| Ok((fork_index, self.erasure_note(tenant, fork_index)?))).collect()
-    }
-
-    /// The note for the chains whose history forks at `fork_index`, with all databases that the swept chains know as the tenant's there.
-    fn erasure_note(&self, tenant: &TenantRecord, fork_index: u64) -> Result<ErasedTenant> {
+    /// All databases that the swept chains know as those of the erased `tenant`.
+    fn databases_of(&self, tenant: &TenantRecord) -> Result<BTreeSet<HistoricId>> {
         let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
         let mut databases = BTreeSet::new();
         let mut with_matching_names = BTreeSet::new();
-        let mut of_others = BTreeSet::from([ADMIN.0]);
+        let mut of_others = BTreeSet::from([HistoricId::Live(ADMIN)]);
         for opened in self.opened_chains() {
-            let is_same_database =
-                |id: &u64| opened.fork_index == fork_index || *id < opened.fork_index.min(fork_index);
+            let identify = |id| opened.history.identify(id);
             let known = opened.converted_by(tenant).into_keys().chain(opened.noted_databases_of(tenant)?);
-            databases.extend(known.filter(is_same_database));
-            for dropped in opened
-                .dropped()?
-                .iter()
-                .filter(|dropped| dropped.tenant_id != 0 && is_same_database(&dropped.id))
-            {
-                if dropped.tenant_id == tenant.id { &mut databases } else { &mut of_others }
-                    .insert(dropped.id);
+            let lost = opened.lost_conversions(tenant, &self.live.databases().temporary_dir())?;
+            databases.extend(known.chain(lost).map(identify));
+            for dropped in opened.dropped()? {
+                let id = identify(dropped.id);
+                // A database with one of the tenant's names may have been dropped before the tenant could convert it.
+                let precedes_removal = id.live().is_some_and(|id| id.0 <= tenant.removed_index);
+                if dropped.tenant_id == tenant.id {
+                    databases.insert(id);
+                } else if dropped.tenant_id != 0 {
+                    of_others.insert(id);
+                } else if precedes_removal && TenantRecords::matches(&patterns, &dropped.name) {
+                    with_matching_names.insert(id);
+                }
             }
             if opened.may_have_attached_wrap(tenant) {
                 let names = opened.database_names()?.into_iter();
                 let matching = names.filter(|(_, name)| TenantRecords::matches(&patterns, name));
-                with_matching_names.extend(matching.map(|(id, _)| id).filter(is_same_database));
+                with_matching_names.extend(matching.map(|(id, _)| identify(id)));
             }
         }
         databases.extend(with_matching_names.difference(&of_others));
         // The tenant's databases are dropped by now, so a database that still exists is not the tenant's.
-        databases.retain(|id| *id >= fork_index || self.live.databases().name(DatabaseId(*id)).is_none());
-        Ok(ErasedTenant {
-            record: Some(tenant.clone()),
-            databases: databases.into_iter().collect(),
-            log_index: tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.log_index),
-        })
+        databases.retain(|id| id.live().is_none_or(|id| self.live.databases().name(id).is_none()));
+        Ok(databases)
+    }
+}
+
+/// The note of the erasure of `tenant` for a chain of this `history`.
+fn erasure_note(tenant: &TenantRecord, databases: &BTreeSet<HistoricId>, history: &History) -> ErasedTenant {
+    ErasedTenant {
+        record: Some(tenant.clone()),
+        databases: databases.iter().filter_map(|id| history.id_of(*id)).collect(),
+        log_index: tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.log_index),
     }
 }
 

@@ -13,6 +13,7 @@ use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
 use coffer_replica::Serving;
 use coffer_replica::jobs::{JobError, Jobs, Next, Step};
+use coffer_storage::sequencer::SwitchKind;
 use futures::future::join_all;
 
 use super::schedule::{self, Moment};
@@ -22,6 +23,7 @@ use crate::error::{BackupError, Result, blocking, refuse};
 use crate::peers;
 use crate::policy::MAX_CHAINS;
 use crate::record::{self, edit, next_id};
+use crate::staging::applied_switch;
 
 /// The time between two steps of the coordinator while a job is running.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
@@ -96,8 +98,7 @@ impl Coordinator {
         let arn = cmk.as_ref().map(ToString::to_string).unwrap_or_default();
         let advance = |record: &mut BackupRecord| {
             schedule::advance(record, Moment { now_ms: self.serving.now_ms(), cmk: &arn });
-            self.end_restores(record);
-            Ok(())
+            self.end_restores(record)
         };
         let before = record.clone();
         advance(&mut record)?;
@@ -122,14 +123,17 @@ impl Coordinator {
         Ok(Next::After(BUSY_INTERVAL))
     }
 
-    /// Marks the unfinished restores of earlier terms as failed. A restore can't outlive its leader's term,
-    /// because the next leader drops the restore's temporary collections.
-    fn end_restores(&self, record: &mut BackupRecord) {
+    /// Ends the unfinished restores of earlier terms. A restore can't outlive its leader's term, because the next leader drops the
+    /// restore's temporary collections. The restore has succeeded if its switch was applied, and has changed nothing otherwise.
+    fn end_restores(&self, record: &mut BackupRecord) -> Result<()> {
         let earlier = record.restores.iter_mut().filter(|restore| restore.term < self.term);
         for job in earlier.filter_map(|restore| restore.job.as_mut()).filter(|job| job.finished_ms == 0) {
-            (job.finished_ms, job.failure) =
-                (self.serving.now_ms(), "the leader changed: start the restore again".to_owned());
+            job.finished_ms = self.serving.now_ms();
+            if applied_switch(&self.serving, SwitchKind::Database, job.id)?.is_none() {
+                "the leader changed: start the restore again".clone_into(&mut job.failure);
+            }
         }
+        Ok(())
     }
 
     /// Notifies all members of the shipped log index, and returns the job reports of the members that answer,

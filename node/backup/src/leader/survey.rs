@@ -82,7 +82,7 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
             && ledger::read_settings_of_recorded_store(backups, serving, &turn.record, store).await.is_err();
         // The URL of a store with losses may lead to another disk by now, while the chains still exist.
         if may_keep_copies || stores_with_losses.contains(&store.id) {
-            ledger::note_leaving_store(backups, serving, &store.location.clone().unwrap_or_default()).await?;
+            ledger::note_leaving_store(backups, serving, store).await?;
         }
     }
     let change = |record: &mut BackupRecord| {

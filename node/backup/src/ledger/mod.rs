@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_archive::store::Store;
 use coffer_proto::internal::v1::{BackupRecord, PlaceRecord, StoreRecord};
-use coffer_proto::v1::{Attestation, BackupStore};
+use coffer_proto::v1::Attestation;
 use coffer_replica::system_records::{self, Expect};
 use coffer_replica::{Deadline, Member, Refusal, ServiceError, Serving, linearize};
 use coffer_storage::raft::wire;
-use coffer_storage::{Engine, Restoration, StorageError, SystemKind};
+use coffer_storage::{Amendments, Engine, StorageError, SystemKind};
 use prost::Message;
 
 pub use self::kept_copies::recoverable_until_ms;
@@ -56,7 +56,12 @@ fn read_with_origin(member: &Member, serving: &Serving, origin: &RestoreOrigin) 
         backups: record::read(&serving.engine)?,
         applied_index: serving.engine.databases().published_index(),
         origin: parse_origin(&origin.text),
-        origin_store: origin.store.clone(),
+        origin_stores: origin
+            .store
+            .iter()
+            .chain(origin.stores_of_peers.get().into_iter().flatten())
+            .cloned()
+            .collect(),
         recoveries: serving.log.founding().recoveries,
         now_ms: serving.now_ms(),
         trusted_now_ms: serving.trusted_now_ms(),
@@ -64,23 +69,22 @@ fn read_with_origin(member: &Member, serving: &Serving, origin: &RestoreOrigin) 
     Ok(Ledger::new(stored_places(&serving.engine)?, &facts))
 }
 
-/// The ledger that the backed-up `replica_set` had in the state of `restoration`, whose last entry is dated `time_ms`.
+/// The ledger that the backed-up `replica_set` had in the state of `engine`, whose last entry is dated `time_ms`.
 ///
 /// # Errors
 /// A record is unreadable.
-pub fn read_restored(restoration: &Restoration, replica_set: &str, time_ms: i64) -> Result<Ledger> {
-    let engine = restoration.engine();
+pub fn read_restored(engine: &Engine, replica_set: &str, time_ms: i64) -> Result<Ledger> {
     let applied_index = engine.databases().published_index();
     let facts = Facts {
         replica_set: replica_set.to_owned(),
-        members: restoration.member_ids()?.into_iter().collect(),
+        members: engine.system().member_ids()?.into_iter().collect(),
         membership_index: applied_index,
         membership_term: 0,
         traced_members: removed_during_cleanups(engine)?,
         backups: record::read(engine)?,
         applied_index,
         origin: None,
-        origin_store: None,
+        origin_stores: Vec::new(),
         recoveries: 0,
         now_ms: time_ms,
         trusted_now_ms: Some(time_ms),
@@ -88,9 +92,9 @@ pub fn read_restored(restoration: &Restoration, replica_set: &str, time_ms: i64)
     Ok(Ledger::new(stored_places(engine)?, &facts))
 }
 
-/// Adds the record of `place` to `restoration`, so that the restored replica set has the place in its ledger.
-pub fn put_restored(restoration: &mut Restoration, place: &PlaceRecord) {
-    restoration.put_policy_record(record_id(&place.id), place.encode_to_vec());
+/// Adds the record of `place` to `amendments`, so that the restored or recovered replica set has the place in its ledger.
+pub fn put_restored(amendments: &mut Amendments, place: &PlaceRecord) {
+    amendments.put_policy_record(record_id(&place.id), place.encode_to_vec());
 }
 
 /// Stores the places that the replica set has left since the last call, and returns the ledger.
@@ -138,14 +142,14 @@ pub async fn note_leaving_member(
     Ok(note_leaving(serving, &ledger, &ledger.member_place_id(member_id)).await?)
 }
 
-/// Stores the place of the backups at `location`, so that the ledger still lists that place when the record of backups no longer does.
+/// Stores the place of the backups in `store`, so that the ledger still lists that place when the record of backups no longer does.
 pub(crate) async fn note_leaving_store(
     backups: &Backups,
     serving: &Serving,
-    location: &BackupStore,
+    store: &StoreRecord,
 ) -> Result<()> {
     let ledger = read(backups, serving)?;
-    note_leaving(serving, &ledger, &store_place_id(ledger.replica_set(), location)).await
+    note_leaving(serving, &ledger, &store_place_id(ledger.replica_set(), store)).await
 }
 
 async fn note_leaving(serving: &Serving, ledger: &Ledger, place_id: &str) -> Result<()> {
@@ -209,7 +213,7 @@ pub(crate) async fn read_settings_of_recorded_store(
 
 fn recorded_place_id(backups: &Backups, store: &StoreRecord) -> String {
     let replica_set = backups.member.identity().cluster_id.to_string();
-    store_place_id(&replica_set, &store.location.clone().unwrap_or_default())
+    store_place_id(&replica_set, store)
 }
 
 /// Records that an operator attests the destruction of the place `place_id`, and returns the place. Replaces an earlier attestation.

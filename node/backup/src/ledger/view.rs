@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{BackupRecord, PlaceRecord, StoreRecord, TenantRecord};
-use coffer_proto::v1::{BackupStore, KeyPlaceKind};
+use coffer_proto::v1::KeyPlaceKind;
 use coffer_storage::raft::wire::FORMAT;
+
+use crate::history::Recovery;
 
 /// The limit on stored places. A tenant's record lists the places of its cleanup, and must fit into a system record.
 pub(super) const MAX_PLACES: usize = 512;
@@ -31,8 +33,8 @@ pub struct Facts {
     /// The id of the replica set from whose backups this replica set was restored, and the restored log
     /// index.
     pub origin: Option<(String, u64)>,
-    /// The store from which this member was restored. That store may be a copy of a store of the predecessor, at another URL.
-    pub origin_store: Option<BackupStore>,
+    /// The stores from which the first members were restored. Each may be a copy of a store of the predecessor, at another URL.
+    pub origin_stores: Vec<StoreRecord>,
     /// How often the replica set was recovered from a survivor.
     pub recoveries: u32,
     /// The departure time for places that turn out to be no longer in use.
@@ -82,13 +84,9 @@ impl Ledger {
                 places.insert(place.id.clone(), place);
             }
         }
-        if let Some(((predecessor, restored_index), location)) =
-            facts.origin.as_ref().zip(facts.origin_store.clone())
-            && places.len() < MAX_PLACES
-        {
-            let mut place =
-                new_place(store_place_id(predecessor, &location), KeyPlaceKind::Store, predecessor);
-            place.store = Some(location);
+        for store in facts.origin_stores.iter().take(MAX_PLACES.saturating_sub(places.len())) {
+            let Some((predecessor, restored_index)) = &facts.origin else { break };
+            let mut place = store_place(predecessor, &BackupRecord::default(), store);
             let originals = places.values().filter(|place| place.replica_set == *predecessor);
             add_chain_keys(&mut place, originals.flat_map(|original| &original.chain_keys));
             leave(&mut place, restored_index + 1, facts.now_ms);
@@ -182,11 +180,19 @@ impl Ledger {
         self.places().filter(move |place| place.replica_set == replica_set && !has_backups(place))
     }
 
-    /// The log index and the term at which each recovery of `replica_set` from a survivor has continued the log.
-    pub fn recoveries_of(&self, replica_set: &str) -> Vec<(u64, u64)> {
+    /// The recoveries of `replica_set` from a survivor.
+    pub fn recoveries_of(&self, replica_set: &str) -> Vec<Recovery> {
         let recoveries =
             self.places().filter(|place| place.replica_set == replica_set && place.recovery_term != 0);
-        recoveries.map(|place| (place.left_index, place.recovery_term)).collect()
+        recoveries.map(|place| Recovery { term: place.recovery_term, log_index: place.left_index }).collect()
+    }
+
+    /// The stores of this ledger that the `earlier` ledger of a survivor lacks, as places that were left at `left_index`.
+    pub fn stores_unknown_to(&self, earlier: &Self, left_index: u64, left_ms: i64) -> Vec<PlaceRecord> {
+        let unknown = self.places().filter(|place| has_backups(place) && earlier.place(&place.id).is_none());
+        let mut stores = Vec::from_iter(unknown.cloned());
+        stores.iter_mut().for_each(|store| leave(store, left_index, left_ms));
+        stores
     }
 
     /// A number that grows whenever a place is stored, such as by an attestation.
@@ -222,6 +228,7 @@ impl Ledger {
             let store = StoreRecord {
                 id: backups.stores.last().map_or(0, |store| store.id),
                 location: Some(location),
+                identity: backups.next_store_identity.clone(),
             };
             // The new store's chains most likely have the customer keys of the present store's chains.
             store_place(&self.replica_set, backups, &store)
@@ -273,9 +280,11 @@ pub fn member_place_id(replica_set: &str, member_id: u64) -> String {
     format!("{replica_set}/member/{member_id}")
 }
 
-/// The id of the place with the backups of `replica_set` at `location`. Tenants see the id in receipts, so the id must not show the URL.
-pub(crate) fn store_place_id(replica_set: &str, location: &BackupStore) -> String {
-    let hash = stable_hash(location.url.bytes().chain([0]).chain(location.endpoint.bytes()));
+/// The id of the place with the backups of `replica_set` in `store`. Tenants see the id in receipts, so the id must not show the URL.
+pub(crate) fn store_place_id(replica_set: &str, store: &StoreRecord) -> String {
+    let location = store.location.clone().unwrap_or_default();
+    let address = location.url.bytes().chain([0]).chain(location.endpoint.bytes());
+    let hash = stable_hash(address.chain(store.identity.bytes()));
     format!("{replica_set}/store/{hash:016x}")
 }
 
@@ -310,9 +319,9 @@ fn unknown_place(replica_set: &str) -> PlaceRecord {
 }
 
 fn store_place(replica_set: &str, backups: &BackupRecord, store: &StoreRecord) -> PlaceRecord {
-    let location = store.location.clone().unwrap_or_default();
-    let mut place = new_place(store_place_id(replica_set, &location), KeyPlaceKind::Store, replica_set);
-    place.store = Some(location);
+    let mut place = new_place(store_place_id(replica_set, store), KeyPlaceKind::Store, replica_set);
+    place.store.clone_from(&store.location);
+    place.store_identity.clone_from(&store.identity);
     let chains = backups.chains.iter().filter(|chain| chain.store == store.id);
     add_chain_keys(&mut place, chains.map(|chain| &chain.cmk_arn));
     place
@@ -321,7 +330,7 @@ fn store_place(replica_set: &str, backups: &BackupRecord, store: &StoreRecord) -
 #[cfg(test)]
 mod tests {
     use coffer_proto::message;
-    use coffer_proto::v1::Attestation;
+    use coffer_proto::v1::{Attestation, BackupStore};
 
     use super::*;
 
@@ -329,6 +338,7 @@ mod tests {
         let store = |url: &&str| StoreRecord {
             id: 1,
             location: Some(BackupStore { url: (*url).to_owned(), ..BackupStore::default() }),
+            identity: String::new(),
         };
         Facts {
             replica_set: replica_set.to_owned(),
@@ -394,6 +404,15 @@ mod tests {
         assert_eq!(Ledger::new(saved(inherited.clone()), &successor).retirement_ms("a"), None);
         inherited[1].attestation = Some(message!(Attestation { at_ms: 8 }));
         assert_eq!(Ledger::new(saved(inherited), &successor).retirement_ms("a"), Some(9));
+    }
+
+    #[test]
+    fn each_copy_of_a_store_from_which_a_member_was_restored_is_a_place() {
+        let inherited = Ledger::new([], &facts("a", &[1], &["/one"])).inherited(&Ledger::default(), 20, 5);
+        let origin_stores = facts("a", &[], &["/one", "/two", "/three"]).backups.stores;
+        let successor = Facts { origin: Some(("a".to_owned(), 20)), origin_stores, ..facts("b", &[1], &[]) };
+        let ledger = Ledger::new(saved(inherited), &successor);
+        assert_eq!(ledger.places().filter(|place| has_backups(place)).count(), 3);
     }
 
     #[test]

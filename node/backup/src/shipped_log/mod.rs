@@ -7,7 +7,7 @@ mod sources;
 
 use std::collections::BTreeSet;
 
-use coffer_archive::{ArchiveError, Chain, Cmks, ListedChain, LogReader, Segment, SegmentName};
+use coffer_archive::{ArchiveError, Catalog, Chain, Cmks, ListedChain, LogReader, Segment, SegmentName};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{BackupRecord, RecordLogId, TenantRecord};
 use coffer_storage::raft::{Entry, LogId, Payload, wire};
@@ -31,6 +31,10 @@ pub struct ShippedLog {
     /// If the newest chain has a history that the survivor has left, the time up to which that history goes. That happens when members have
     /// served from older copies of their directories, or were recovered without the backups.
     pub other_history_until_ms: Option<i64>,
+    /// The chains in all stores that the log has led to.
+    pub catalog: Catalog,
+    /// The customer keys that the log has led to.
+    pub cmks: Cmks,
 }
 
 /// The last entry that the stores have, in their log or in a backup.
@@ -99,7 +103,14 @@ impl ShippedLog {
             }
         }
         let reaches_survivor = end.as_ref().is_none_or(|end| end.index < recovered_end);
-        Ok(Some(Self { stretches, end, reaches_survivor, other_history_until_ms }))
+        Ok(Some(Self {
+            stretches,
+            end,
+            reaches_survivor,
+            other_history_until_ms,
+            catalog: sources.into_catalog(),
+            cmks,
+        }))
     }
 
     /// Appends the shipped entries that `log` lacks, and replaces the entries that `log` has from a deposed leader. Returns the number of

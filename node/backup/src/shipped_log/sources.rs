@@ -116,6 +116,11 @@ impl<'a> Sources<'a> {
         &self.catalog.chains
     }
 
+    /// The chains of [`Self::chains`], with what could not be read of them.
+    pub(super) fn into_catalog(self) -> Catalog {
+        self.catalog
+    }
+
     /// The URL of the store that has `chain`, which must be one of [`Self::chains`].
     pub(super) fn store_url(&self, chain: &ListedChain) -> &str {
         &self.store_urls[&chain.head.id]

@@ -1,12 +1,13 @@
 //! Copies restored collections into *staged* collections of the running replica set. A staged collection is
-//! temporary, and users can't list, read or change it. The caller renames the staged collections once all are
-//! complete.
+//! temporary, and users can't list, read or change it. Once all are complete, one log entry, the *switch*, gives
+//! them their names.
 //!
 //! Invariant: all entries of a restore are proposed in one term. The next leader drops the staged collections of earlier terms.
 
 mod indexes;
 mod source;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,8 @@ use coffer_proto::internal::v1::{
 };
 use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::{Deadline, PausePoint, Refusal, ServiceError, Serving};
-use coffer_storage::staged_collection;
+use coffer_storage::sequencer::SwitchKind;
+use coffer_storage::{SystemKind, staged_collection};
 
 use self::indexes::{LateIndexes, prepare_unique};
 pub(crate) use self::source::{Piece, PieceSender};
@@ -33,13 +35,18 @@ use crate::record::RAFT_LIMIT;
 /// The time limit of one log entry of a restore.
 pub(crate) const ENTRY_LIMIT: Duration = Duration::from_secs(60);
 
+/// If this member has applied the switch of the restore `id`, and no later switch of that `kind`, returns the switch's undo index.
+pub(crate) fn applied_switch(serving: &Serving, kind: SwitchKind, id: u64) -> Result<Option<u64>> {
+    let last = serving.engine.system().record(SystemKind::Backup, kind.record())?;
+    Ok(last.filter(|last| *last.value == id.to_be_bytes()).map(|last| last.revision))
+}
+
 /// A temporary collection that a restore fills, and renames at the end.
-#[derive(Clone)]
 pub(crate) struct Staged {
-    pub(crate) database: DatabaseId,
-    pub(crate) temporary_name: String,
+    database: DatabaseId,
+    temporary_name: String,
     /// The name that the collection gets when the restore is complete.
-    pub(crate) name: String,
+    name: String,
 }
 
 /// The staged collections of one restore.
@@ -94,6 +101,15 @@ impl Staging {
             let collection = DropCollection { database_id: database.0, name: temporary_name };
             self.backups.commands.abandoned.discard(&self.serving, collection, RAFT_LIMIT).await;
         }
+    }
+
+    /// For each database, the temporary names of its staged collections with the names that the switch gives them.
+    pub(crate) fn names(&self) -> BTreeMap<DatabaseId, Vec<(String, String)>> {
+        let mut names = BTreeMap::<_, Vec<_>>::new();
+        for Staged { database, temporary_name, name } in &self.collections {
+            names.entry(*database).or_default().push((temporary_name.clone(), name.clone()));
+        }
+        names
     }
 
     /// Returns the id of the database `name`, and creates the database if necessary.
@@ -214,7 +230,7 @@ impl Staging {
     }
 
     /// Proposes `action` as one log entry, and waits until the entry is applied.
-    pub(crate) async fn put(&self, action: Action) -> Result<()> {
+    async fn put(&self, action: Action) -> Result<()> {
         self.write(move |mut write| {
             let action = action.clone();
             async move {

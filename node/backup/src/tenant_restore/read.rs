@@ -11,6 +11,7 @@ use coffer_storage::{Engine, TEMPORARY_PREFIX, TenantRecords};
 use crate::backups::Backups;
 use crate::error::{Result, refuse};
 use crate::extract::secret_opener;
+use crate::history::HistoricId;
 use crate::record;
 use crate::scratch::{Scratch, ScratchHost};
 use crate::staging::PieceSender;
@@ -42,12 +43,13 @@ impl PastState {
         let scratch = Scratch::on_host(&live.databases().temporary_dir(), Some(host))?;
         // Select databases by their owner at the restored moment, because the tenant's patterns may have
         // changed since.
-        let is_own = |id: DatabaseId, owner: Option<TenantId>| {
-            owner.map_or_else(|| tenant.converted_databases.contains(&id.0), |owner| owner.0 == tenant.id)
+        let is_own = |id: HistoricId, owner: Option<TenantId>| {
+            let is_converted = || id.live().is_some_and(|id| tenant.converted_databases.contains(&id.0));
+            owner.map_or_else(is_converted, |owner| owner.0 == tenant.id)
         };
         // Release 0.2.0 did not list the databases that it converted. In a backup from before such a
         // conversion, only the name shows that a database may be the tenant's.
-        let may_be_own = |id: DatabaseId, name: &str, owner: Option<TenantId>| {
+        let may_be_own = |id: HistoricId, name: &str, owner: Option<TenantId>| {
             is_own(id, owner) || (owner.is_none() && TenantRecords::covers(tenant, name))
         };
         let loaded = scratch.load(&plan, &chain, may_be_own)?;
@@ -62,14 +64,14 @@ impl PastState {
             if past_tenant.is_some_and(|past| is_copy(past, id)) {
                 continue;
             } else if loaded.erased.contains(&id) {
-                if is_own(id, scratch.owner(id, &name)?) {
+                if is_own(scratch.identify(id), scratch.owner(id, &name)?) {
                     return Err(ArchiveError::Cancelled.into());
                 }
             } else if loaded.state.lacking.contains(&id) {
                 return Err(refuse(format!(
                     "the backups lack the database {name} as of then, because it was shredded or dropped: choose another moment"
                 )));
-            } else if is_own(id, restored.databases().tenant_of(id)) {
+            } else if is_own(scratch.identify(id), restored.databases().tenant_of(id)) {
                 past.push((id, name));
             }
         }

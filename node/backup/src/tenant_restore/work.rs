@@ -1,6 +1,5 @@
 //! Runs the queued tenant restores on the leader.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +13,7 @@ use coffer_proto::internal::v1::{DropDatabase, TenantRecord, TenantRestoreJob};
 use coffer_proto::v1::{RestoreTenantRequest, TenantRestore};
 use coffer_replica::jobs::{Job, Jobs, Next, Step};
 use coffer_replica::{Deadline, PausePoint, ServiceError, Serving, propose_system};
-use coffer_storage::SystemKind;
-use coffer_storage::sequencer::{LAST_SWITCH, Switch};
+use coffer_storage::sequencer::{Switch, SwitchKind};
 use tokio::time::timeout_at;
 
 use super::read::PastState;
@@ -25,7 +23,7 @@ use crate::backups::{Backups, lock};
 use crate::error::{Result, refuse};
 use crate::record::{self, RAFT_LIMIT, short};
 use crate::scratch::ScratchHost;
-use crate::staging::{ENTRY_LIMIT, PieceSender, Staging};
+use crate::staging::{ENTRY_LIMIT, PieceSender, Staging, applied_switch};
 use crate::worker::in_background;
 
 /// The pause after the outcome of a restore, or the drop of a copy, could not be recorded.
@@ -165,15 +163,21 @@ impl<'a> Attempt<'a> {
         self.request.suffix.is_empty()
     }
 
-    /// The [undo index](Switch::undo_index) of this job's switch; `None` if the switch was not applied.
+    /// The undo index of this job's switch; `None` if the switch was not applied.
     async fn applied_switch(&self) -> Result<Option<u64>> {
         record::latest(self.serving).await?;
         // A step that has failed because of a lost election must not be recorded as a failure of the job.
         if self.serving.term() != self.term {
             return Err(refuse("the leader changed"));
         }
-        let last = self.serving.engine.system().record(SystemKind::Backup, LAST_SWITCH)?;
-        Ok(last.filter(|last| *last.value == self.restore.id.to_be_bytes()).map(|last| last.revision))
+        applied_switch(self.serving, self.switch_kind(0), self.restore.id)
+    }
+
+    fn switch_kind(&self, undo_index: u64) -> SwitchKind {
+        match self.is_in_place() {
+            true => SwitchKind::Tenant { tenant: TenantId(self.tenant_id), undo_index },
+            false => SwitchKind::TenantCopy,
+        }
     }
 
     fn tenant(&self) -> Result<TenantRecord> {
@@ -226,7 +230,7 @@ impl<'a> Attempt<'a> {
         let cancel = self.backups.member.draining().child_token();
         // Ends the threads, and so deletes the scratch directory, if this future fails or is dropped.
         let _cancel_on_return = cancel.clone().drop_guard();
-        let host = ScratchHost::new(self.backups, self.serving, cancel.clone());
+        let host = ScratchHost::new(self.backups, self.serving, cancel.clone())?;
         let backups = self.backups.clone();
         let record = tenant.clone();
         let target = self.target;
@@ -322,11 +326,7 @@ impl<'a> Attempt<'a> {
     /// Renames the staged collections of all databases to their final names, atomically in one log entry. After an outer error
     /// the switch can be tried again. After an inner error the restore is no longer wanted, or the entry may be in the log.
     async fn switch(&self, tenant: &TenantRecord) -> Result<Result<()>> {
-        let mut staged = BTreeMap::<_, Vec<_>>::new();
-        for collection in &self.staging.collections {
-            let names = (collection.temporary_name.clone(), collection.name.clone());
-            staged.entry(collection.database).or_default().push(names);
-        }
+        let mut staged = self.staging.names();
         let replaced = || {
             let present = store::databases(self.serving, tenant).into_iter();
             present.filter(|(_, id)| self.is_in_place() && !is_copy(tenant, *id))
@@ -353,8 +353,8 @@ impl<'a> Attempt<'a> {
         if let Err(error) = self.check_wanted(&tenant.name) {
             return Ok(Err(error));
         }
-        let replaces = self.is_in_place();
-        let switch = Switch { id: self.restore.id, term: self.term, staged, replaces, undo_index };
+        let switch =
+            Switch { id: self.restore.id, term: self.term, staged, kind: self.switch_kind(undo_index) };
         if let Err(error) = paused.switch(switch).await {
             return Ok(Err(error.into()));
         }

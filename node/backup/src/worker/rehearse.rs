@@ -16,6 +16,7 @@ use coffer_storage::{Cancel, DatabaseSummary, Engine, StateHash, StorageError};
 
 use super::pace::{Pace, in_background};
 use crate::error::{BackupError, Result, blocking};
+use crate::history::HistoricId;
 use crate::replay::replay;
 use crate::scratch::{Scratch, ScratchHost};
 
@@ -128,11 +129,11 @@ fn restore_and_compare(
     hashing: &Cancel,
 ) -> Result<TestedGroup> {
     let live = pace.serving.engine.clone();
-    let host = ScratchHost::new(&pace.backups, &pace.serving, pace.cancel.clone());
+    let host = ScratchHost::new(&pace.backups, &pace.serving, pace.cancel.clone())?;
     let scratch = Scratch::on_host(&live.databases().temporary_dir(), Some(&host))?;
     let mut admitted = Vec::new();
     for id in group {
-        if scratch.admit(*id, live.databases().tenant_of(*id))? {
+        if scratch.admit(HistoricId::Live(*id), live.databases().tenant_of(*id))? {
             admitted.push(*id);
         }
     }

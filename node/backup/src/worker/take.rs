@@ -5,7 +5,7 @@ use coffer_keys::tenants::store::is_gone;
 use coffer_proto::internal::v1::{BackupRecord, DetachedCustomData, JobRecord, TenantRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_storage::{
-    ADMIN, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError, detach_stored_custom_data,
+    ADMIN, Features, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError, detach_stored,
     detach_stored_wrap,
 };
 
@@ -56,7 +56,12 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
             let chain = chain.with_retries(pace.retries(Some(view.clone())));
             let open = open_chains(&record).find(|(chain, open)| chain.id == job.chain && open.backups > 0);
             let previous = open.map(|(_, open)| Manifest::read(&chain, open.last_backup)).transpose()?;
-            let wraps = DetachedWraps { chain: &chain, taken: Vec::new(), custom_data: Vec::new() };
+            let wraps = DetachedWraps {
+                chain: &chain,
+                features: Features::of(head.feature),
+                taken: Vec::new(),
+                custom_data: Vec::new(),
+            };
             match write(&mut pace, &view, SnapshotWriter::new(chain.clone(), job.id, previous), head, wraps) {
                 Ok(()) | Err(BackupError::Archive(ArchiveError::Exists(_))) => {}
                 Err(error) => return Err(error),
@@ -71,17 +76,19 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
 /// The wraps of tenants' keys, which a backup leaves out of its admin database, so that they can be destroyed later.
 struct DetachedWraps<'a> {
     chain: &'a Chain,
+    /// The feature version of the backup.
+    features: Features,
     /// The records whose wraps were left out, each with its wrap and its revision.
     taken: Vec<(TenantRecord, u64)>,
-    /// The users' `customData`, which is stored in separate objects so that an erasure can destroy the data
-    /// later.
+    /// The users' `customData` and the roles' privileges on collections, which are stored in separate objects so that an erasure can
+    /// destroy them later.
     custom_data: Vec<DetachedCustomData>,
 }
 
 impl DetachedWraps<'_> {
     /// Takes the wrap out of a value of the admin database. Returns the rest of the value; `None` if the value is stored unchanged.
     fn take(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
-        if let Some((rest, detached)) = detach_stored_custom_data(key, value) {
+        if let Some((rest, detached)) = detach_stored(key, value, self.features) {
             self.custom_data.push(detached);
             return Some(rest);
         }

@@ -352,7 +352,8 @@ impl Write {
             if let Some((tenant, since)) =
                 self.serving.engine.tenants().of_name(name).zip(self.commands.depends_on)
             {
-                self.serving.engine.databases().gate().check_not_restored(tenant, since)?;
+                let unchanged = self.serving.engine.databases().gate().check_not_restored(tenant, since);
+                unchanged.map_err(|error| ServiceError::from_storage("check for a restore", &error))?;
             }
             coffer_keys::tenants::check_spelling(&self.serving, name)?;
             let room = self.serving.engine.databases().gate().check_room_for_database(name);

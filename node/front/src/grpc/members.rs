@@ -12,7 +12,6 @@ use coffer_proto::v1::StateHashResponse;
 use coffer_replica::state_hash::hash_database;
 use coffer_replica::transport::admit;
 use coffer_replica::{Deadline, Member, NotServing, linearize, wait_applied};
-use futures::stream::BoxStream;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
@@ -43,8 +42,6 @@ fn not_serving(refusal: NotServing) -> Status {
 }
 
 impl Members for MembersService {
-    type SendImageStream = BoxStream<'static, Result<pb::ImagePart, Status>>;
-
     async fn tell_denied(
         &self,
         request: Request<pb::DeniedFact>,
@@ -107,15 +104,6 @@ impl Members for MembersService {
         admit(&self.member, &request)?;
         let problem = tenants::try_key(&self.rotator.keys, &request.get_ref().record).await;
         Ok(Response::new(pb::TryTenantKeyResponse { problem }))
-    }
-
-    async fn send_image(
-        &self,
-        request: Request<pb::SendImageRequest>,
-    ) -> Result<Response<Self::SendImageStream>, Status> {
-        admit(&self.member, &request)?;
-        let serving = self.member.serving().map_err(not_serving)?;
-        tenants::send_image(&self.member, &serving, request.into_inner()).await.map(Response::new)
     }
 
     async fn hash_database(

@@ -30,6 +30,8 @@ pub fn own_vitals(keys: &Keys, serving: &Serving) -> Vitals {
     let member = &keys.member;
     let belief = member.time().belief();
     let silence = serving.with_view(|view| view.majority_silence());
+    let is_admin_damaged = serving.engine.databases().damage_record().cause().is_some();
+    let has_isolated = serving.engine.repairs().damaged().iter().any(|database| database.tenant.is_none());
     Vitals {
         machine_ms: member.time().machine_ms(),
         time_ms: belief.time_ms,
@@ -39,7 +41,8 @@ pub fn own_vitals(keys: &Keys, serving: &Serving) -> Vitals {
         data_dir: serving.engine.databases().data_dir().display().to_string(),
         priority: serving.priority,
         may_lead: !member.is_stopping() && !keys.access.denial_pending(),
-        has_damage: !serving.engine.databases().damage_record().damaged().is_empty(),
+        has_damage: is_admin_damaged || has_isolated,
+        repairs_in_place: has_isolated && !is_admin_damaged,
         majority_silence_ms: silence.map(|silence| silence.as_millis() as u64),
         ..Vitals::default()
     }

@@ -136,6 +136,7 @@ mod tests {
         let store = |id, url: &str| StoreRecord {
             id,
             location: Some(BackupStore { url: url.to_owned(), ..BackupStore::default() }),
+            ..StoreRecord::default()
         };
         let chain = |store, cmk_arn, kept_until_ms| ChainRecord {
             store,

@@ -33,7 +33,7 @@ mod worker;
 
 pub use coordinator::coordinate;
 pub use do_work::{complete_rotations, do_key_work};
-pub use observe::{ordered_encryption, read_backups};
+pub use observe::{ordered_encryption, read_backups, read_settings};
 pub use report::{may_turn_off, report_keys};
 pub use requests::{KeyRequest, defer, key_work, request};
 pub use rotator::Rotator;

@@ -131,10 +131,7 @@ fn restore_rotation(answer: &mut MemberKeysRecord, stored: &BTreeMap<u64, Member
 }
 
 fn read(engine: &Engine) -> Result<Records, ObserveError> {
-    let settings = engine.system().record(SystemKind::Settings, ONLY)?;
-    let settings = settings
-        .map(|record| wire::decode("the stored settings", &record.value, |r: &SettingsRecord| r.format))
-        .transpose()?;
+    let settings = read_settings(engine)?;
     let (targets, revision) = read_targets(engine)?;
     let mut reports = BTreeMap::new();
     for (_, record) in engine.system().records(SystemKind::MemberKeys)? {
@@ -153,6 +150,17 @@ pub fn read_targets(engine: &Engine) -> Result<(KeyTargets, Expect), ObserveErro
         Some(record) => (KeyTargets::decode(&record.value)?, Expect::Revision(record.revision)),
         None => (KeyTargets::default(), Expect::Absent),
     })
+}
+
+/// Reads the settings of keys from this member's local state; `None` if none were stored yet.
+///
+/// # Errors
+/// The member is stopping, its disk has failed, or the record can't be decoded.
+pub fn read_settings(engine: &Engine) -> Result<Option<SettingsRecord>, StorageError> {
+    let stored = engine.system().record(SystemKind::Settings, ONLY)?;
+    let decoded = stored
+        .map(|record| wire::decode("the stored settings", &record.value, |r: &SettingsRecord| r.format));
+    decoded.transpose().map_err(|source| StorageError::Record { instance: "admin".to_owned(), source })
 }
 
 /// Reads the record of backups from this member's local state. Also returns the revision for a compare-and-set of the

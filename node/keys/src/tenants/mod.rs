@@ -20,7 +20,6 @@ mod create;
 mod customer_key;
 mod external_id;
 mod idle;
-mod image_transfer;
 mod key_holder;
 mod key_task;
 mod leader;
@@ -34,7 +33,6 @@ pub mod policy;
 mod promotion;
 mod registry;
 mod remove;
-mod repair;
 mod report;
 mod rewrap;
 mod roster;
@@ -49,7 +47,6 @@ pub use self::calls::{find_listed, require_encryption, set_key, set_link, test_k
 pub use self::change::{change, match_databases};
 pub use self::create::{NewTenant, check_spelling, sign_up};
 pub use self::idle::recheck_idle;
-pub use self::image_transfer::send_image;
 pub use self::leader::lead;
 pub use self::leaving_names::Logins;
 pub use self::lingering_key::until_key_lingers;
@@ -58,7 +55,6 @@ pub use self::paging::Paging;
 pub use self::promotion::{await_serving, check_new_member};
 pub(crate) use self::registry::Registry;
 pub use self::remove::{begin_removal, drop_databases, is_revoked, mark_removed, remove};
-pub use self::repair::{ScrubPolicy, keep_healthy};
 pub use self::report::{Survey, list_page, no_tenant, report};
 pub use self::rewrap::{is_wrap_stale, rewrap_all};
 pub use self::scratch::{ScratchContents, ScratchDirectories};
@@ -67,9 +63,3 @@ pub use self::supervise::start_supervision;
 
 /// Probes of tenants' keys; label `verdict`.
 pub const TENANT_PROBES: &str = "coffer_tenant_probes_total";
-
-/// Attempts to repair a tenant's database from peers; label `outcome` (`repaired`, `failed`).
-pub const TENANT_REPAIRS: &str = "coffer_tenant_repairs_total";
-
-/// Bytes of tenants' files that the scrub has read.
-pub const SCRUBBED_BYTES: &str = "coffer_scrubbed_bytes_total";

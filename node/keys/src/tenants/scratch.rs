@@ -5,7 +5,7 @@
 //! Before a database is loaded, it is checked for an erasure and registered, both under one lock. So either that check
 //! finds the erasure and the database is not loaded, or the erasure finds the database registered.
 
-use std::collections::BTreeMap;
+use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 use coffer_keyring::{DatabaseId, TenantId};
@@ -19,9 +19,9 @@ pub struct ScratchDirectories(Mutex<Vec<Weak<ScratchContents>>>);
 
 /// The databases in one scratch directory. Drop this only after the directory is deleted.
 pub struct ScratchContents {
-    /// Each database with its owner according to the backups. A database without an owner may have been converted to a
-    /// tenant since the backup.
-    databases: Mutex<BTreeMap<DatabaseId, Option<TenantId>>>,
+    /// For each database, its id in the running replica set if it has one, and its owner according to the backups. A database without
+    /// an owner may have been converted to a tenant since the backup.
+    databases: Mutex<HashSet<(Option<DatabaseId>, Option<TenantId>)>>,
     cancel_work: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -60,37 +60,37 @@ impl ScratchDirectories {
 
 impl ScratchContents {
     /// Registers a database that is about to be loaded, and returns whether loading it is allowed. That is not the case if the erasure
-    /// of its tenant was ordered. `owner` is the database's tenant in the backups, and `read_records` reads the member's present records.
+    /// of its tenant was ordered. `live_id` is the database's id in the running replica set, which a database of an abandoned
+    /// history lacks. `owner` is the database's tenant in the backups, and `read_records` reads the member's present records.
     ///
     /// # Errors
     /// Any error of `read_records`.
     pub fn admit<E>(
         &self,
-        database: DatabaseId,
+        live_id: Option<DatabaseId>,
         owner: Option<TenantId>,
         read_records: impl FnOnce() -> Result<Arc<TenantRecords>, E>,
     ) -> Result<bool, E> {
         let mut databases = self.databases.lock();
         let records = read_records()?;
-        let is_erased = |tenant: &TenantRecord| {
-            owner == Some(TenantId(tenant.id)) || tenant.converted_databases.contains(&database.0)
-        };
-        if with_erasure(&records).any(is_erased) {
+        if with_erasure(&records).any(|tenant| belongs_to(tenant, live_id, owner)) {
             return Ok(false);
         }
-        databases.insert(database, owner);
+        databases.insert((live_id, owner));
         Ok(true)
     }
 
     fn has_data_of(&self, tenant: &TenantRecord) -> bool {
-        let databases = self.databases.lock();
-        databases.values().any(|owner| *owner == Some(TenantId(tenant.id)))
-            || tenant.converted_databases.iter().any(|id| databases.contains_key(&DatabaseId(*id)))
+        self.databases.lock().iter().any(|(live_id, owner)| belongs_to(tenant, *live_id, *owner))
     }
 
     fn has_erased_data(&self, records: &TenantRecords) -> bool {
         with_erasure(records).any(|tenant| self.has_data_of(tenant))
     }
+}
+
+fn belongs_to(tenant: &TenantRecord, live_id: Option<DatabaseId>, owner: Option<TenantId>) -> bool {
+    owner == Some(TenantId(tenant.id)) || live_id.is_some_and(|id| tenant.converted_databases.contains(&id.0))
 }
 
 /// The tenants whose erasure was ordered, including those that were erased.

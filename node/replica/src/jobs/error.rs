@@ -75,10 +75,12 @@ impl From<ServiceError> for JobError {
                 match ErrorCode::of(refusal.code) {
                     // Coffer's own refusals have this code. The messages of other codes can quote a client's data.
                     Some(ErrorCode::IllegalOperation) => Self::new(error),
-                    // A locked tenant is left out of background work, and has its own alerts.
-                    Some(ErrorCode::TenantKeyRevoked | ErrorCode::TenantKeyUnavailable) => {
-                        Self::interruption(&refusal.code_name)
-                    }
+                    // Locked tenants and damaged databases are left out of background work, and have their own alerts.
+                    Some(
+                        ErrorCode::TenantKeyRevoked
+                        | ErrorCode::TenantKeyUnavailable
+                        | ErrorCode::DatabaseDamaged,
+                    ) => Self::interruption(&refusal.code_name),
                     Some(ErrorCode::OutOfDiskSpace) => Self::new(DISK_RESERVE).alerted_elsewhere(),
                     _ => Self::new(format_args!("refused with {}", refusal.code_name)),
                 }
@@ -92,7 +94,7 @@ impl From<StorageError> for JobError {
     fn from(error: StorageError) -> Self {
         match error {
             StorageError::Closed | StorageError::DatabaseNotFound(_) => Self::interruption(error),
-            StorageError::Locked(_) => Self::interruption("a tenant's database is locked"),
+            StorageError::Locked(_) => Self::interruption("a database is locked or damaged"),
             StorageError::DiskFull(_) => Self::new(DISK_RESERVE).alerted_elsewhere(),
             StorageError::Document(error) => ServiceError::Refused(error.into()).into(),
             _ => Self::new(error),

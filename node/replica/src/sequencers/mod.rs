@@ -506,10 +506,10 @@ impl Task {
                 Work::Lend(_) | Work::Commit(..) => unreachable!("only plain writes wait for locks"),
             },
             Err(StorageError::Document(error)) => Err(ServiceError::Transaction(error.into())),
-            Err(StorageError::Locked(error) | StorageError::DiskFull(error))
+            Err(error @ (StorageError::Locked(_) | StorageError::DiskFull(_)))
                 if matches!(job.work, Work::Commit(..)) =>
             {
-                Err(ServiceError::Transaction(error.into()))
+                Err(ServiceError::in_transaction("commit a transaction", &error))
             }
             Err(StorageError::Locked(error) | StorageError::DiskFull(error)) => Err(error.into()),
             // The evaluation was interrupted at the deadline. Use the error that the caller's own timeout gives, so

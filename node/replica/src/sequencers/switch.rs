@@ -1,4 +1,4 @@
-//! The last step of a tenant's restore: borrows the sequencers of the tenant's databases, and proposes the one entry
+//! The last step of a restore: borrows the sequencers of the restored databases, and proposes the one entry
 //! that switches all of them to their restored collections.
 
 use coffer_keyring::DatabaseId;
@@ -54,7 +54,9 @@ impl Serving {
         };
         Box::pin(async move {
             let paused = timeout_at(deadline.at(), borrow).await;
-            paused.map_err(|_| ServiceError::Deadline("the earlier writes of the tenant were applied"))?
+            paused.map_err(|_| {
+                ServiceError::Deadline("the earlier writes to the restored databases were applied")
+            })?
         })
     }
 }
@@ -63,8 +65,8 @@ impl<'a> PausedWrites<'a> {
     /// Proposes the entry that switches the paused databases to their restored collections, and waits until it is applied.
     ///
     /// # Errors
-    /// After `OutcomeUnknown`, the next leader learns from the record
-    /// [`LAST_SWITCH`](coffer_storage::sequencer::LAST_SWITCH) whether the switch took effect. After any other error,
+    /// After `OutcomeUnknown`, the next leader learns from the switch's
+    /// [record](coffer_storage::sequencer::SwitchKind::record) whether the switch took effect. After any other error,
     /// nothing has changed.
     pub fn switch(self, switch: Switch) -> Boxed<'a, Result<(), ServiceError>> {
         let Self { serving, mut loans } = self;

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::copy_step::Step;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::internal::v1::{CopyAnswer, CopyChunk, CopyState, ReadExportRequest};
@@ -64,6 +65,8 @@ pub(super) struct Attempt {
     /// The last log id of the snapshot that openraft has offered. After a success, openraft replicates the entries
     /// after this id.
     pub offered: LogId,
+    /// The only database to send, if the peer has requested the copy for a repair.
+    pub only: Option<DatabaseId>,
 }
 
 impl Attempt {
@@ -127,9 +130,9 @@ impl Attempt {
         drop(
             wait_applied(&self.engine, CopySender::last_index(&state), &Deadline::after(APPLY_TIMEOUT)).await,
         );
-        let engine = self.engine.clone();
+        let (engine, only) = (self.engine.clone(), self.only);
         let work = move |link: &mut Link| {
-            let mut sender = CopySender::begin(&engine, receiver, &state, link)?;
+            let mut sender = CopySender::begin(&engine, receiver, only, &state, link)?;
             sender.send_databases(link).map(|()| sender)
         };
         let sender = drive(member, &mut exchange, work).await?;

@@ -46,11 +46,18 @@ pub struct RaftService {
 /// Ensures that only one copy is received at a time.
 #[derive(Default)]
 struct SnapshotSlot {
-    /// Cancels the most recent transfer.
-    current: Mutex<CancellationToken>,
+    current: Mutex<Transfer>,
     /// Held while a transfer runs. A new transfer cancels the previous one, and waits here until that has stopped
     /// writing.
     busy: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// The most recent transfer of a copy.
+#[derive(Default)]
+struct Transfer {
+    cancel: CancellationToken,
+    /// Whether the copy has only one damaged database.
+    is_repair: bool,
 }
 
 impl RaftService {
@@ -108,10 +115,17 @@ impl RaftService {
     ///
     /// The earlier transfer is obsolete: a leader that sends again has abandoned its last attempt, and a new leader has
     /// newer data.
-    fn replace_snapshot(&self) -> CancellationToken {
+    ///
+    /// # Errors
+    /// The new transfer `is_repair`, and a copy of all databases is running, which repairs that database too.
+    fn replace_snapshot(&self, is_repair: bool) -> Result<CancellationToken, Status> {
+        let mut current = self.snapshots.current.lock();
+        if is_repair && !current.is_repair && self.snapshots.busy.try_lock().is_err() {
+            return Err(Status::unavailable("this member is receiving a copy of all databases"));
+        }
         let cancel = self.member.draining().child_token();
-        std::mem::replace(&mut *self.snapshots.current.lock(), cancel.clone()).cancel();
-        cancel
+        std::mem::replace(&mut *current, Transfer { cancel: cancel.clone(), is_repair }).cancel.cancel();
+        Ok(cancel)
     }
 
     /// Converts a vote or pre-vote request of member `from` for Raft, and records the candidate's stamp for the
@@ -255,21 +269,22 @@ impl RaftRpc for RaftService {
         let from = self.admit(&request)?;
         // Validate the leader's vote before cancelling the current transfer, so that a deposed leader can't interrupt
         // its successor's copy.
-        let destination = match self.member.replacement() {
-            Some(replacement) => Destination::Replacement(replacement),
-            None => Destination::Raft(self.serving()?),
-        };
-        let copy = IncomingCopy::accept(destination, from, request.into_inner()).await?;
-        Ok(Response::new(copy.spawn(self.snapshots.busy.clone(), self.replace_snapshot())))
+        let mut destinations = Vec::from_iter(self.member.requested_copy());
+        if !matches!(destinations[..], [Destination::Replacement(_)]) {
+            destinations.push(Destination::Raft(self.serving()?));
+        }
+        let copy = IncomingCopy::accept(destinations, from, request.into_inner()).await?;
+        let cancel = self.replace_snapshot(copy.is_repair())?;
+        Ok(Response::new(copy.spawn(self.snapshots.busy.clone(), cancel)))
     }
 
-    /// Sends a copy of the databases to a starting member whose own are damaged, and returns when that member has installed the copy.
+    /// Sends a copy of one database or of all to a member whose own are damaged, and returns when that member has installed the copy.
     async fn request_copy(
         &self,
         request: Request<pb::RequestCopyRequest>,
     ) -> Result<Response<pb::RequestCopyResponse>, Status> {
         let from = self.admit(&request)?;
-        requested_copy::send(&self.member, &*self.serving()?, from, request.get_ref().min_index).await?;
+        requested_copy::send(&self.member, &*self.serving()?, from, request.into_inner()).await?;
         Ok(Response::new(pb::RequestCopyResponse {}))
     }
 

@@ -76,7 +76,7 @@ impl Peer {
         let (Some(engine), Some(offered)) = (engine, offered) else {
             return Err(PeerError::from(Status::unavailable("this member is starting or stopping")).into());
         };
-        let attempt = Attempt { engine, vote, offered };
+        let attempt = Attempt { engine, vote, offered, only: None };
         let result = match self.paused_copy.take() {
             Some(copy) => attempt.finish(&self.member, *copy).await.map(Some),
             None => match CopyExchange::open(self.stub()?, &self.route, &vote, limit).await {

@@ -4,24 +4,28 @@ use std::io::Write;
 use std::time::Duration;
 
 use coffer_archive::time_text;
-use coffer_backup::{BackupError, Backups, NamedBackups, ShippedEnd, ShippedLog};
+use coffer_backup::{Backups, NamedBackups, ShippedEnd, ShippedLog};
+use coffer_keyring::planted;
 use coffer_replica::transport::ask_peer_record;
 use coffer_storage::Engine;
+use coffer_storage::raft::LogId;
 use tokio::runtime::Handle;
 
 use super::directory::Directory;
 use crate::args::RecoverArgs;
 use crate::config::Config;
 use crate::restore::RestoreError;
-use crate::restore::source::{locate, named_cmks};
+use crate::restore::source::{locate, named_cmks, warn};
 use crate::restore::tenants::secret_opener;
 
 /// How long another member may take to show that it still runs.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last part of each advice about backups that a recovery can't use.
-const WITHOUT_BACKUPS: &str =
-    "--without-backups would give up the later writes, and undo the later erasures of tenants";
+const WITHOUT_BACKUPS: &str = "--without-backups would give up the later writes";
+
+/// The warning for backups from which a recovery takes nothing, although they may be further.
+const UNKNOWN_ORDERS: &str = "The erasures and changes of keys that tenants have ordered without this member may be unknown: order them again";
 
 /// The checks of one run of `cofferd recover`. All methods block.
 pub(super) struct Checks<'a> {
@@ -34,7 +38,8 @@ pub(super) struct Checks<'a> {
 
 impl Checks<'_> {
     /// Prints how far the survivor's directory and those of `--compare` are. Each directory that is further is an obstacle.
-    pub(super) fn compare_directories(&mut self, out: &mut impl Write) -> Result<(), RestoreError> {
+    /// Returns the survivor's last log entry.
+    pub(super) fn compare_directories(&mut self, out: &mut impl Write) -> Result<LogId, RestoreError> {
         let mut show = |directory: &Directory| {
             let position = directory.position()?;
             let path = directory.options.data_dir.display();
@@ -61,7 +66,7 @@ impl Checks<'_> {
                 ));
             }
         }
-        Ok(())
+        Ok(own)
     }
 
     /// Adds an obstacle for each other member of the survivor's founding that still answers. Such a member may be further, or even part of a
@@ -84,7 +89,8 @@ impl Checks<'_> {
         }
     }
 
-    /// Prints how far the backups are, and adds an obstacle if they may have entries that the survivor can't take.
+    /// Prints how far the backups are, and adds an obstacle if they may have entries that the survivor can't take. With
+    /// `--without-backups`, the backups are no obstacle, and are read only for the tenants' later erasures and keys.
     pub(super) fn read_backups(
         &mut self,
         backups: &Backups,
@@ -105,15 +111,16 @@ impl Checks<'_> {
         let shipped = match read {
             Ok(Some(shipped)) => shipped,
             Ok(None) => return Ok(None),
+            Err(error) if self.args.without_backups => {
+                let error = RestoreError::from(error);
+                warn(format!("the backups can't be read ({error}). {UNKNOWN_ORDERS}"));
+                return Ok(None);
+            }
             Err(error) => {
-                // The conversion adds the advice for a chain whose key is not accepted.
-                let error = match error {
-                    BackupError::Archive(error) => RestoreError::from(error),
-                    error => error.into(),
-                };
+                let error = RestoreError::from(error);
                 self.obstacles.push(format!(
                     "the backups may be further, but can't be read ({error}): repair that, or name their present store with --from. \
-                     {WITHOUT_BACKUPS}"
+                     {WITHOUT_BACKUPS}, and undo the later erasures of tenants"
                 ));
                 return Ok(None);
             }
@@ -121,7 +128,9 @@ impl Checks<'_> {
         if let Some(ShippedEnd { index, time_ms, store_url }) = &shipped.end {
             let time = time_text(*time_ms);
             writeln!(out, "the backups: log index {index}, all writes until {time}, in {store_url}")?;
-            if !shipped.reaches_survivor {
+            // Planted: the recovery trusts the survivor although the backups have moved on.
+            if !shipped.reaches_survivor && !self.args.without_backups && !planted!(RecoveryIgnoresMovedStore)
+            {
                 self.obstacles.push(format!(
                     "the backups are further, and their log doesn't reach back to this member's: use `cofferd restore` with the \
                      store {store_url}. {WITHOUT_BACKUPS}"
@@ -133,6 +142,7 @@ impl Checks<'_> {
                 out,
                 "the backups have another history, until {time}, with writes that this member lacks: only `cofferd restore` has those"
             )?;
+            warn(UNKNOWN_ORDERS);
         }
         Ok(Some(shipped))
     }

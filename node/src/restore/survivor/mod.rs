@@ -1,15 +1,17 @@
 //! `cofferd recover`: shows how far data directories are, and makes one of them the only member of its replica set.
 //!
 //! The survivor keeps its directory, and with it the replica set's id, keys, certificates, records and audit log. Its log gets the entries
-//! that only the backups have, a new membership, and a new founding, which shuts the lost members out.
+//! that only the backups have, a new membership, and a new founding, which shuts the lost members out. If the operator gives up those
+//! entries, the recovery goes back in time like a restore, and takes the tenants' later erasures and keys by the same procedure.
 //!
 //! Invariants:
 //! - Nothing is read before the customer key has unsealed the directory, so this is no way around a revocation.
-//! - Nothing is changed before `checks` has found no obstacle.
+//! - The directory is changed only after all checks have passed.
 //! - Until the end, the directory is marked so that no member starts in it, and the same command starts over.
 
 mod checks;
 mod directory;
+mod given_up;
 mod take_over;
 
 use std::io::{self, Write};
@@ -22,11 +24,11 @@ use coffer_tenancy::first_unfinished_cleanup;
 
 use self::checks::Checks;
 use self::directory::Directory;
+use self::given_up::GivenUp;
 use self::take_over::{TakeOver, take_over};
 use super::RestoreError;
-use super::source::warn;
 use crate::args::RecoverArgs;
-use crate::boot::{BootError, IdentityFile, Origin};
+use crate::boot::{BootError, IdentityFile, Origin, RecoveryStart};
 use crate::program::load;
 
 pub(super) fn recover(args: &RecoverArgs) -> Result<(), RestoreError> {
@@ -40,13 +42,27 @@ pub(super) fn recover(args: &RecoverArgs) -> Result<(), RestoreError> {
 
     let out = &mut io::stdout().lock();
     let mut checks = Checks { args, config: &config, survivor: &survivor, obstacles: Vec::new() };
-    checks.compare_directories(out)?;
+    let last = checks.compare_directories(out)?;
     checks.look_for_running_members();
-    // The databases are opened without backups too, so that damage in them shows before any change.
-    let (shipped, first_unfinished) = survivor.with_databases(|engine| {
-        let shipped = if args.without_backups { None } else { checks.read_backups(&backups, engine, out)? };
+    let origin = Origin::new(&config.storage.data_dir);
+    let interrupted = origin.interrupted_recovery()?;
+    let (shipped, start, given_up) = survivor.with_databases(|engine| {
+        let shipped = checks.read_backups(&backups, engine, out)?;
+        let is_behind = shipped.iter().flat_map(|shipped| &shipped.end).any(|end| end.index > last.index);
         let applied_index = engine.databases().published_index();
-        Ok((shipped, first_unfinished_cleanup(engine.system().tenants()?.with_history(), applied_index)))
+        let first_unfinished_cleanup =
+            first_unfinished_cleanup(engine.system().tenants()?.with_history(), applied_index);
+        let mut start =
+            interrupted.unwrap_or(RecoveryStart { first_unfinished_cleanup, given_up_after: None });
+        // After an attempt that has changed the log, the backups have another history, and no longer count as further.
+        if is_behind {
+            start.given_up_after = args.without_backups.then_some(last.index);
+        }
+        let given_up = match shipped.as_ref().zip(start.given_up_after) {
+            Some((shipped, last_index)) => GivenUp::read(engine, cluster_id.as_str(), shipped, last_index)?,
+            None => None,
+        };
+        Ok((shipped.filter(|_| !args.without_backups), start, given_up))
     })?;
     if !args.make_new_set {
         for obstacle in &checks.obstacles {
@@ -59,19 +75,13 @@ pub(super) fn recover(args: &RecoverArgs) -> Result<(), RestoreError> {
         return Err(RestoreError::Usage(format!("nothing was changed: {}", checks.obstacles.join("; "))));
     }
 
-    let origin = Origin::new(&config.storage.data_dir);
-    let first_unfinished = origin.begin_recovery(first_unfinished)?;
+    origin.begin_recovery(start)?;
     let appended = shipped.map(|shipped| shipped.append_to(&survivor.log)).transpose()?;
     let position = survivor.position()?;
     let TakeOver { lost_members, reopened_tenants, cmk_arn } =
-        take_over(&config, &survivor, first_unfinished)?;
+        take_over(&config, &survivor, position.last, start.first_unfinished_cleanup, given_up.as_ref())?;
     origin.end_recovery()?;
 
-    if args.without_backups {
-        warn(
-            "the erasures and changes of keys that tenants have ordered after this member's last write are unknown: order them again",
-        );
-    }
     if let Some(appended) = appended {
         writeln!(out, "took {appended} entries from the log of the backups")?;
     }

@@ -5,19 +5,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coffer_keyring::TenantId;
+use coffer_keyring::DatabaseId;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
+use coffer_keys::rotation::read_settings;
 use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{
-    Command, PeerStamp, PutSystemRecord, RecordLogId, SettingsRecord, TenantRecord,
-};
-use coffer_replica::recovered_founding;
-use coffer_storage::raft::{Entry, Membership, Node, Payload, Proposal, wire};
-use coffer_storage::{Engine, Features, SystemKind};
+use coffer_proto::internal::v1::{DropDatabase, DroppedState, PeerStamp, PutSystemRecord, RecordLogId};
+use coffer_replica::system_records::{Expect, with_condition};
+use coffer_replica::{recovered_founding, undated_command};
+use coffer_storage::raft::{Entry, LogId, Membership, Node, Payload, Proposal, wire};
+use coffer_storage::{Amendments, Engine, Features, SystemKind};
 use coffer_tenancy::reopen_cleanup;
 use prost::Message;
 
 use super::directory::Directory;
+use super::given_up::GivenUp;
 use crate::boot::BootError;
 use crate::config::Config;
 use crate::restore::RestoreError;
@@ -35,17 +36,18 @@ pub(super) struct TakeOver {
     pub(super) cmk_arn: String,
 }
 
-/// Commits the survivor's whole log, followed by a membership without the other members, and by the records of the tenants whose work the
+/// Commits the survivor's whole log up to the entry `last`, followed by a membership without the other members, and by the records of the tenants whose work the
 /// survivor must repeat. `first_unfinished_cleanup` is the log index of the first cleanup that the survivor has not carried out. Blocks.
 ///
 /// Entries that the survivor doesn't know to be committed stay too, because the lost leader may have acknowledged them.
 pub(super) fn take_over(
     config: &Config,
     survivor: &Directory,
+    last: LogId,
     first_unfinished_cleanup: u64,
+    given_up: Option<&GivenUp>,
 ) -> Result<TakeOver, RestoreError> {
     let log = &survivor.log;
-    let last = survivor.position()?.last;
     let lost = note_lost_members(survivor)?;
     let term = log.vote().map_or(0, |vote| vote.leader_id.term).max(*last.leader_id) + TERM_LEAP;
     let mut index = last.index;
@@ -61,18 +63,37 @@ pub(super) fn take_over(
     append(Payload::Membership(membership))?;
     log.close()?;
     // The next start asks the members of the last applied membership for the rollback check, so the new one must be applied now.
-    let (reopened, cmk_arn) = survivor.with_databases(|engine| {
-        Ok((reopened_tenants(survivor, engine, first_unfinished_cleanup)?, present_cmk(engine)?))
+    let (actions, reopened_tenants, cmk_arn) = survivor.with_databases(|engine| {
+        let (mut amendments, erased) = match given_up {
+            Some(given_up) => given_up.carry_over(engine, term)?,
+            None => (Amendments::new(engine)?, BTreeSet::new()),
+        };
+        let replica_set = survivor.keys.member.identity().cluster_id.as_str();
+        for (tenant, _) in amendments.tenants().all() {
+            let mut tenant = tenant.clone();
+            reopen_cleanup(&mut tenant, first_unfinished_cleanup, replica_set, own_id);
+            amendments.put_tenant(tenant);
+        }
+        let tenants = amendments.changed_tenants(engine)?;
+        let mut actions = Vec::from_iter(erased.into_iter().filter_map(|id| drop_action(engine, id)));
+        let policies = amendments.policy_records().iter();
+        actions.extend(policies.map(|(id, value)| put_action(SystemKind::TenantPolicy, id, value.clone())));
+        actions.extend(
+            tenants.iter().map(|tenant| put_action(SystemKind::Tenant, &tenant.name, tenant.encode_to_vec())),
+        );
+        Ok((actions, tenants.len(), read_settings(engine)?.unwrap_or_default().cmk_arn))
     })?;
-    // The next start applies these entries before the member serves.
-    reopened.iter().try_for_each(|tenant| append(put_tenant(tenant)))?;
+    // The next start applies these entries before the member serves. Every supported release can apply them.
+    for action in actions {
+        append(Payload::Normal(Proposal::new(&undated_command(action, Features::PREVIOUS))))?;
+    }
 
     let lost_members = Vec::from_iter(lost.keys().copied());
     log.save_founding(recovered_founding(log.founding()), lost)?;
     log.close()?;
     let recovered = AuditAction::Recovered { log_index: last.index, lost_members: lost_members.clone() };
     survivor.keys.audit.record(AuditEvent::new(recovered));
-    Ok(TakeOver { lost_members, reopened_tenants: reopened.len(), cmk_arn })
+    Ok(TakeOver { lost_members, reopened_tenants, cmk_arn })
 }
 
 /// Stores the other members as lost, and returns their addresses by their ids. The founding stays as it is.
@@ -98,44 +119,19 @@ fn note_lost_members(survivor: &Directory) -> Result<BTreeMap<u64, String>, Rest
     Ok(lost)
 }
 
-/// Returns new records for the tenants whose cleanup or conversion the log calls done, although the survivor's files are from before that work.
-fn reopened_tenants(
-    survivor: &Directory,
-    engine: &Engine,
-    first_unfinished_cleanup: u64,
-) -> Result<Vec<TenantRecord>, RestoreError> {
-    let replica_set = survivor.keys.member.identity().cluster_id.as_str();
-    let reopen = |(stored, _): &(TenantRecord, u64)| {
-        let mut tenant = stored.clone();
-        reopen_cleanup(&mut tenant, first_unfinished_cleanup, replica_set, survivor.member_id());
-        if !tenant.is_removed && engine.tenants().has_earlier_files(TenantId(tenant.id)) {
-            tenant.is_converting = true;
-            tenant.converted_ms = 0;
-        }
-        (tenant != *stored).then_some(tenant)
-    };
-    Ok(engine.system().tenants()?.all().filter_map(reopen).collect())
-}
-
-/// The log entry's payload that replaces the record of `tenant`. Every supported release can apply this entry.
-fn put_tenant(tenant: &TenantRecord) -> Payload {
+fn put_action(kind: SystemKind, id: &str, value: Vec<u8>) -> Action {
     let record = PutSystemRecord {
-        kind: SystemKind::Tenant.number(),
-        id: tenant.name.clone(),
-        value: tenant.encode_to_vec().into(),
-        unconditional: true,
-        ..PutSystemRecord::default()
+        kind: kind.number(),
+        id: id.to_owned(),
+        value: value.into(),
+        ..with_condition(Expect::Anything)
     };
-    Payload::Normal(Proposal::new(&Command {
-        format: wire::FORMAT,
-        feature: Features::PREVIOUS.version(),
-        action: Some(Action::PutSystemRecord(record)),
-        ..Command::default()
-    }))
+    Action::PutSystemRecord(record)
 }
 
-fn present_cmk(engine: &Engine) -> Result<String, RestoreError> {
-    let record = engine.system().record(SystemKind::Settings, "")?;
-    let settings = record.and_then(|record| SettingsRecord::decode(&record.value[..]).ok());
-    Ok(settings.unwrap_or_default().cmk_arn)
+/// The action that drops a database without reading it; `None` if the database doesn't exist.
+fn drop_action(engine: &Engine, id: DatabaseId) -> Option<Action> {
+    let name = engine.databases().name(id)?;
+    let state = Some(DroppedState::default());
+    Some(Action::DropDatabase(DropDatabase { name, database_id: id.0, state, ..DropDatabase::default() }))
 }

@@ -5,13 +5,14 @@ mod closed;
 mod conversion;
 mod decryptor;
 mod erasure;
+mod forks;
 mod gate;
 mod model;
 mod names;
-mod operator;
+pub(super) mod operator;
 mod places;
 mod recoveries;
-mod restore;
+pub(super) mod restore;
 mod successors;
 
 use std::fmt::Debug;

@@ -17,7 +17,7 @@ use super::{ReplicaSet, eventually};
 use crate::config::MemberAddress;
 
 /// Sends the backups to the directory `name` in the test's folder, and waits until that store has a complete backup.
-pub(super) async fn set_store(set: &ReplicaSet, name: &str) {
+pub(in crate::tests) async fn set_store(set: &ReplicaSet, name: &str) {
     let client = set.client();
     let directory = set.folder().join(name);
     std::fs::create_dir_all(&directory).unwrap();

@@ -470,3 +470,85 @@ async fn an_erasure_spares_other_databases_in_the_history_that_a_recovery_has_le
     }
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_share_at_the_url_of_an_earlier_store_does_not_stand_for_that_store() {
+    for is_forgotten_first in [true, false] {
+        let (set, client, traces) = start_with_tenant().await;
+        if is_forgotten_first {
+            set_store(&set, "store2").await;
+            forget_store(&set, "store").await;
+        }
+        let [store, unmounted, second] = ["store", "unmounted", "second"].map(|name| set.folder().join(name));
+        std::fs::rename(&store, &unmounted).unwrap();
+        set_store(&set, "store").await;
+        erase(&client, "acme", 0).await;
+        let earlier = Place::Store(set.cluster.clone(), "store".to_owned());
+        eventually(async || {
+            let receipt = Receipt::fetch(&client, "acme").await?;
+            let places = client.tenants().places(Some("acme")).await?;
+            let pending = Vec::from_iter(places.iter().filter(|place| place.is_pending));
+            ensure!(
+                matches!(pending[..], [place] if place.left_ms != 0 && place_of(place) == earlier),
+                "{places:?}"
+            );
+            assert!(!receipt.is_complete, "{:#}", receipt.statement);
+            Ok(())
+        })
+        .await;
+
+        // Once the earlier share is back, the erasure reaches it.
+        set_store(&set, "store3").await;
+        std::fs::rename(&store, &second).unwrap();
+        std::fs::rename(&unmounted, &store).unwrap();
+        assert!(Receipt::when_settled(&client, "acme", &BTreeSet::new()).await.is_complete);
+        assert_eq!(findings(&set, &earlier, &traces).await, BTreeSet::new());
+        set.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_set_whose_members_were_restored_from_three_copies_of_a_store_erases_in_all() {
+    let (mut set, client, traces) = start_with_tenant().await;
+    let moment = ship_log(&client).await;
+    let predecessor = set.cluster.clone();
+    let abandoned = lost_places(&set);
+    set.members.clear();
+    let names = ["store", "store2", "store3"];
+    let stores = names.map(|name| set.folder().join(name));
+    for copy in &stores[1..] {
+        assert!(
+            std::process::Command::new("cp").arg("-a").args([&stores[0], copy]).status().unwrap().success()
+        );
+    }
+    set.restore_members(stores.each_ref().map(|store| store.as_path()), moment).await;
+    let client = set.client();
+    attest(&client, &abandoned).await;
+    erase(&client, "acme", 0).await;
+    let receipt = Receipt::when_settled(&client, "acme", &BTreeSet::new()).await;
+    for store in names.map(|name| Place::Store(predecessor.clone(), name.to_owned())) {
+        assert!(receipt.destroyed.contains(&store), "{:#}", receipt.statement);
+        assert_eq!(findings(&set, &store, &traces).await, BTreeSet::new());
+    }
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_covers_a_database_that_was_dropped_before_its_tenant_existed() {
+    let (set, client) = start_with_backups().await;
+    for name in ["acme", "globex"] {
+        let database = format!("{name}_early");
+        insert(&client, &database, vec![doc! { "text": marker(name) }]).await;
+        client.database(database).drop().await.unwrap();
+    }
+    set_rule(&client).await;
+    let traces = sign_up(&set, &client, "acme").await;
+    erase(&client, "acme", 0).await;
+    Receipt::when_settled(&client, "acme", &BTreeSet::new()).await;
+
+    let store = Place::Store(set.cluster.clone(), "store".to_owned());
+    assert_eq!(findings(&set, &store, &traces).await, BTreeSet::new());
+    let Contents::Store(backups) = Contents::read(&set, &store).await else { unreachable!() };
+    assert!(backups.show(&marker("globex")).unwrap());
+    set.stop().await;
+}

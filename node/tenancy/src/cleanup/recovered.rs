@@ -8,8 +8,8 @@ use coffer_backup::ledger::member_place_id;
 use coffer_keys::tenants::store;
 use coffer_proto::internal::v1::TenantRecord;
 
-/// The lowest log index that a cleanup can have which a member has not carried out. `tenants` are the member's own records with their
-/// revisions, as of the member's last applied entry `applied_index`.
+/// Returns a log index below which a member has carried out all cleanups. `tenants` are the member's own records with their revisions, as
+/// of the member's last applied entry `applied_index`.
 pub fn first_unfinished_cleanup<'a>(
     tenants: impl Iterator<Item = &'a (TenantRecord, u64)>,
     applied_index: u64,

@@ -23,7 +23,10 @@ pub(crate) fn facts(name: &str, members: &[u64]) -> Facts {
         replica_set: name.to_owned(),
         members: members.iter().copied().collect(),
         membership_index: 5,
-        backups: BackupRecord { stores: vec![StoreRecord { id: 1, location }], ..BackupRecord::default() },
+        backups: BackupRecord {
+            stores: vec![StoreRecord { id: 1, location, ..StoreRecord::default() }],
+            ..BackupRecord::default()
+        },
         now_ms: 1,
         ..Facts::default()
     }

@@ -13,7 +13,7 @@ use super::deferred::Deferral;
 use crate::{
     engine::{
         databases::{Databases, KeptClosed},
-        records::{ADMIN, EventLog, SystemKind, shared},
+        records::{ADMIN, EventLog, SystemKind, shared, switches},
         state::{Changes, State},
         streams::{Streams, Touched},
     },
@@ -185,6 +185,8 @@ impl<'a> Batch<'a> {
         // Wake the watchers of system records at the next publication, unless this is only the commit record that every
         // transaction writes to the admin database.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
+            switches::date_last_restores(&mut changes, log_id.index)
+                .map_err(|error| state.instance.record(error))?;
             let changes_kind =
                 |kind: SystemKind| changes.with_prefix(&Key::system(kind.number(), "")).next().is_some();
             self.databases
@@ -253,7 +255,7 @@ impl<'a> Batch<'a> {
         assert!(!instance.has(log_id.index), "an entry changes a database once, and in order");
         match instance.write(changes, log_id) {
             Ok(()) => self.unpublished.push(instance),
-            // Damage to a tenant's database must not stop the member. No write is lost: `isolate_damaged` moves these
+            // Damage to any database but the admin database must not stop the member. No write is lost: `isolate_damaged` moves these
             // entries from the log to the database's backlog before any checkpoint allows them to be purged.
             Err(_) if instance.is_damaged() => {}
             Err(error) => return Err(error),

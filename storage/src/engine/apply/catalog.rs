@@ -6,7 +6,7 @@
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, TenantId, TenantMark, planted};
 use coffer_proto::internal::v1::{
-    CheckpointDatabase, Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase,
+    CheckpointDatabase, Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase, DroppedState,
 };
 use prost::Message;
 
@@ -88,7 +88,7 @@ pub fn create(
             Some(tenant) => create_of_tenant(databases, id, TenantId(tenant.id))?,
             None => {
                 databases.keyring().create_database(id, log_id.index)?;
-                DatabaseSlot::open(databases.open_instance(id, true)?)
+                DatabaseSlot::open(databases.open_instance(id, true)?, databases.damaged())
             }
         };
         databases.map_mut().insert(slot);
@@ -124,8 +124,8 @@ fn create_of_tenant(
     databases
         .keyring()
         .create_tenant_database(id, TenantMark { id: tenant, key_version, conversion: None })?;
-    let slot =
-        DatabaseSlot::locked(CheckpointDatabase { database_id: id.0, ..Default::default() }, key_state);
+    let note = CheckpointDatabase { database_id: id.0, ..Default::default() };
+    let slot = DatabaseSlot::locked(note, key_state, databases.damaged());
     slot.lock().into_iter().filter(|_| key_version > 0).for_each(Lock::unlock);
     Ok(slot)
 }
@@ -157,11 +157,10 @@ pub fn drop(
         }
         return Ok(CommandResult::default());
     };
-    // For a tenant's database, which this member may be unable to read, the leader has put the needed state into the
-    // command. The state of any other database is read here.
+    // This member may be unable to read the database, so the leader has put the needed state into the command.
     // Planted: the state from the leader is ignored.
     let given = action.state.clone().filter(|_| !planted!(TenantDropReadsLocally));
-    let read = || given.map_or_else(|| dropped_state(&databases.state(id)?, command), Ok);
+    let read = || given.map_or_else(|| read_dropped_state(databases, id, command), Ok);
     // `None` if the name no longer belongs to this database, in which case nothing is dropped.
     let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(read);
     let effect = drop_database(admin, command, action, log_id.index, dropped)?;
@@ -185,6 +184,19 @@ pub fn drop(
         databases.end_database(id, log_id)?;
     }
     Ok(effect.result)
+}
+
+/// Reads what a drop needs of the database `id`, for an entry without that state. Leaders before release 0.5.0 wrote such entries for
+/// databases without a tenant. A damaged database gives an empty state, because no start could get past the entry otherwise.
+fn read_dropped_state(
+    databases: &Databases,
+    id: DatabaseId,
+    command: &Command,
+) -> Result<DroppedState, StorageError> {
+    match databases.state(id).and_then(|state| dropped_state(&state, command)) {
+        Err(StorageError::Locked(_)) if databases.tenant_of(id).is_none() => Ok(DroppedState::default()),
+        state => state,
+    }
 }
 
 /// Looks up the id of the database `name` in the catalog of `admin`; `None` if there is no such database.

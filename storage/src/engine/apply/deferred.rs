@@ -7,19 +7,11 @@
 
 use std::sync::Arc;
 
-use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{
-    EntryKind, RetryRecord, SealedSection, Section, command::Action, key_change::Value,
-};
-use prost::Message;
+use coffer_proto::internal::v1::{EntryKind, SealedSection, command::Action};
 
 use super::{Committed, batch::Batch, kind_of};
 use crate::{
-    engine::{
-        databases::{DatabaseSlot, Databases},
-        records::ADMIN,
-    },
-    instance::{Key, as_part},
+    engine::databases::{DatabaseSlot, Databases},
     raft_types::LogId,
 };
 
@@ -70,28 +62,4 @@ pub fn add(batch: &mut Batch<'_>, entry: (&LogId, i64), slot: &DatabaseSlot, sec
     slot.lock().iter().for_each(|lock| lock.key_state.note_deferred_write());
     batch.note_backlog(slot.id());
     batch.databases.backlogs().note_deferred(section.bytes.len());
-}
-
-/// Defers an unencrypted section if its database is closed and has room for it. Returns whether the section was deferred.
-pub fn defer_plain(batch: &mut Batch<'_>, entry: (&LogId, i64), section: &Section) -> bool {
-    let id = DatabaseId(section.database_id);
-    if batch.deferral.is_none() || id == ADMIN {
-        return false;
-    }
-    // A replay can reach unencrypted sections from before the database's conversion, which its files have.
-    let slot = batch.databases.map().get(id).ok().filter(|slot| slot.lock().is_none());
-    let Some(slot) = slot.filter(|slot| keep_closed(batch, slot)) else { return false };
-    add(batch, entry, &slot, &SealedSection { time_ms: newest_log_time(section), ..as_part(section) });
-    batch.touched.note_unrecorded(section.events.is_none());
-    true
-}
-
-/// The newest log time in the retry records that `section` writes; 0 if it writes none. A new leader continues from that time.
-fn newest_log_time(section: &Section) -> i64 {
-    let sessions = section.changes.iter().filter(|change| change.key.starts_with(Key::SESSIONS));
-    let times = sessions.filter_map(|change| match &change.value {
-        Some(Value::Whole(bytes)) => RetryRecord::decode(bytes.clone()).ok().map(|record| record.time_ms),
-        _ => None,
-    });
-    times.max().unwrap_or(0)
 }

@@ -20,6 +20,7 @@ mod deferred;
 mod delta;
 mod flush_wait;
 pub mod pieces;
+mod plain;
 mod sealed;
 mod section;
 mod tenants;
@@ -48,7 +49,7 @@ use super::{
     streams::Streams,
 };
 use crate::{
-    engine::records::{ADMIN, SystemKind},
+    engine::records::{ADMIN, SystemKind, switches::is_tenant_switch},
     error::StorageError,
     instance::Key,
     raft_types::{Entry, LogId, Membership, Outcome, StoredMembership, wire},
@@ -119,10 +120,7 @@ impl Applier {
                     CommandResult::default()
                 }
                 Content::Command(command) => {
-                    for database in switched_databases(&command) {
-                        self.databases.gate().note_switch(database, log_id.index);
-                        switched.push((database, log_id.index));
-                    }
+                    switched.extend(switched_databases(&command).map(|database| (database, log_id.index)));
                     batch.dated(&log_id, &command, |batch| apply_command(batch, &log_id, &command))?
                 }
             };
@@ -148,8 +146,7 @@ impl Applier {
     }
 }
 
-/// The databases whose collections `command` replaces by restored ones. That switch is the only change of collections with a section
-/// for the admin database, which is its last.
+/// The databases of a tenant whose collections `command` replaces by restored ones.
 fn switched_databases(command: &Command) -> impl Iterator<Item = DatabaseId> {
     let sections = match &command.action {
         Some(Action::Effects(effects)) if effects.kind == i32::from(EntryKind::Catalog) => {
@@ -157,7 +154,7 @@ fn switched_databases(command: &Command) -> impl Iterator<Item = DatabaseId> {
         }
         _ => &[],
     };
-    let switched = sections.split_last().filter(|(last, _)| last.database_id == ADMIN.0);
+    let switched = sections.split_last().filter(|(last, _)| is_tenant_switch(last));
     switched.into_iter().flat_map(|(_, others)| others).map(|section| DatabaseId(section.database_id))
 }
 
@@ -206,10 +203,7 @@ fn apply_command(
                 let database = DatabaseId(section.database_id);
                 result = match &section.sealed {
                     Some(sealed) => sealed::apply(batch, (log_id, command.now_ms), database, sealed)?,
-                    None if deferred::defer_plain(batch, (log_id, command.now_ms), section) => {
-                        CommandResult { database_id: database.0, ..CommandResult::default() }
-                    }
-                    None => apply_section(batch, (log_id, command.now_ms), section)?,
+                    None => plain::apply(batch, (log_id, command.now_ms), section)?,
                 };
             }
             result

@@ -18,6 +18,8 @@
 //! - An *image* is the form in which snapshots and backups carry a tenant's database. A *source snapshot* is the frozen
 //!   state of one database from which a leader copies it to another member.
 
+use std::sync::Arc;
+
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::{
@@ -31,11 +33,11 @@ use crate::{
     engine::{
         databases::{DatabaseSlot, Databases, Lock},
         evaluate::{Evaluator, Leading, evaluate, refused},
-        records::{ADMIN, TenantRecords, database_record, decode_tenant, last_tenant_change},
+        records::{ADMIN, TenantRecords, database_record, decode_tenant, last_tenant_change, switches},
         state::{Changes, State},
     },
     error::StorageError,
-    instance::Key,
+    instance::{DatabaseInstance, Key},
     raft_types::{LogId, wire},
 };
 
@@ -101,6 +103,9 @@ fn claim_names(
     };
     if let Some(why) = new.as_ref().and_then(|new| reason_to_refuse(&tenants, old, new)) {
         return Ok(Some(why));
+    }
+    if let (Some(old), None) = (old, &new) {
+        changes.delete(switches::last_restore_key(TenantId(old.id)));
     }
     if claimed(old) == claimed(new.as_ref()) {
         return Ok(None);
@@ -245,10 +250,41 @@ fn put_under_tenant_key(
     let databases = batch.databases;
     // Fails if this member's encryption is off.
     databases.check_takes_images()?;
-    let instance = databases.instance(slot.id())?;
-    // Record the conversion as an empty write to the database. The first encrypted section then follows this entry on
-    // every member, and no backup mistakes the database for unchanged.
-    if batch.state_before(slot.id(), log_id)?.is_some() {
+    let instance = match flush_conversion(batch, log_id, command, slot.id()) {
+        Err(StorageError::Locked(_)) if slot.is_damaged() => None,
+        instance => Some(instance?),
+    };
+    // Source snapshots for copies to other members still have the database in its unconverted form.
+    databases.source_snapshots().remove_with_lock_held(|name| name.database == slot.id())?;
+    databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
+    if instance.is_none() {
+        // The damaged files lack the conversion, and so count as outdated from now on. Only a peer's copy can replace them.
+        slot.set_note(databases.with_conversion(slot.note()));
+        slot.backlog().note_entry(log_id.index, command.now_ms);
+    }
+    let lock = Lock::new(databases.key_state(tenant), slot.damage().clone());
+    // Have the tenant's key fetched if this member lacks it. This doesn't wait for the key.
+    lock.key_state.want();
+    if let Some((instance, key)) = instance.zip(lock.key_state.key()) {
+        instance.take_tenant_key(&key, databases.opener());
+        lock.unlock();
+    }
+    databases.map_mut().convert(slot, lock);
+    // Have the background task that supervises tenants check this one, which has gained a database.
+    databases.key_state(tenant).request_review();
+    Ok(())
+}
+
+/// Records the conversion as an empty write to the database `id`, flushes the database, and returns its instance. The first encrypted
+/// section then follows this entry on every member, and no backup mistakes the database for unchanged.
+fn flush_conversion(
+    batch: &mut Batch<'_>,
+    log_id: &LogId,
+    command: &Command,
+    id: DatabaseId,
+) -> Result<Arc<DatabaseInstance>, StorageError> {
+    let instance = batch.databases.instance(id)?;
+    if batch.state_before(id, log_id)?.is_some() {
         let events = (!command.skips_events).then(|| (command.now_ms, Events::default()));
         batch.add(Changes::default(), events, log_id)?;
     }
@@ -258,19 +294,5 @@ fn put_under_tenant_key(
         flushed_end > log_id.index,
         "a conversion is in the database's files before the keystore records it"
     );
-    // Source snapshots for copies to other members still have the database in its unconverted form.
-    databases.source_snapshots().remove_with_lock_held(|name| name.database == slot.id())?;
-    databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
-    let lock = Lock::new(databases.key_state(tenant));
-    instance.report_damage_to(&lock.damage);
-    // Have the tenant's key fetched if this member lacks it. This doesn't wait for the key.
-    lock.key_state.want();
-    if let Some(key) = lock.key_state.key() {
-        instance.take_tenant_key(&key, databases.opener());
-        lock.unlock();
-    }
-    databases.map_mut().convert(slot, lock);
-    // Have the background task that supervises tenants check this one, which has gained a database.
-    databases.key_state(tenant).request_review();
-    Ok(())
+    Ok(instance)
 }

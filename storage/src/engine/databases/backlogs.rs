@@ -16,6 +16,7 @@ use std::{
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{BacklogPart, CheckpointDatabase, SealedSection};
+use prost::Message;
 
 use super::{DatabaseSlot, Databases, LatePin};
 use crate::{
@@ -26,6 +27,9 @@ use crate::{
 
 /// A database whose tables take fewer bytes is small.
 const SMALL_BYTES: u64 = 1 << 20;
+
+/// How much of a backlog is in memory while a database is opened. A database that was damaged can have a backlog of any size.
+const REPLAY_BYTES: usize = 8 << 20;
 
 /// Writes consecutive parts of a backlog to an instance, without publishing them. Apply supplies the function.
 pub type Replay = fn(&Databases, &Arc<DatabaseInstance>, &[BacklogPart]) -> Result<(), StorageError>;
@@ -139,29 +143,36 @@ impl Backlogs<'_> {
         if backlog.end() <= instance.writes_end() {
             return views.iter().try_for_each(|view| view.pin(instance));
         }
-        let mut parts = Vec::new();
-        let read = backlog.read(&self.0.backlog_files(slot.id()), instance.writes_end(), |part| {
-            parts.push(part.clone());
-            Ok(())
-        });
-        read.inspect_err(|error| self.note_plain_damage(slot, error))?;
-
         let snapshots = self.0.snapshots_for_backlog(backlog.end());
         let mut stops = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.index() + 1));
         stops.extend(views.iter().map(|view| view.closed_end()).chain([backlog.end()]));
         stops.sort_unstable();
         stops.dedup();
-        let mut rest = &parts[..];
-        for stop in stops {
-            let due = rest.partition_point(|part| part.log_id.is_none_or(|id| id.index < stop));
-            (self.0.replay)(self.0, instance, &rest[..due])?;
-            rest = &rest[due..];
+        let mut stops = stops.into_iter().peekable();
+        let write = |due: &mut Vec<BacklogPart>| (self.0.replay)(self.0, instance, &std::mem::take(due));
+        let reach = |stop: u64, due: &mut Vec<BacklogPart>| {
+            write(due)?;
             drop(instance.publish());
             for snapshot in snapshots.iter().filter(|snapshot| snapshot.index() + 1 == stop) {
                 snapshot.keep_published(instance);
             }
-            views.iter().filter(|view| view.closed_end() == stop).try_for_each(|view| view.pin(instance))?;
-        }
+            views.iter().filter(|view| view.closed_end() == stop).try_for_each(|view| view.pin(instance))
+        };
+        let mut due = Vec::new();
+        let mut read_bytes = 0;
+        backlog.read(&self.0.backlog_files(slot.id()), instance.writes_end(), |part| {
+            while let Some(stop) = stops.next_if(|stop| part.log_id.is_some_and(|id| id.index >= *stop)) {
+                reach(stop, &mut due)?;
+            }
+            due.push(part.clone());
+            read_bytes += part.encoded_len();
+            if read_bytes > REPLAY_BYTES {
+                read_bytes = 0;
+                write(&mut due)?;
+            }
+            Ok(())
+        })?;
+        stops.try_for_each(|stop| reach(stop, &mut due))?;
         instance.check_reaches(backlog.end())
     }
 
@@ -184,12 +195,5 @@ impl Backlogs<'_> {
             self.0.request_checkpoint();
         }
         is_flushed
-    }
-
-    /// Notes in the damage record that the backlog of a database without a tenant is damaged, if `error` shows that.
-    pub(super) fn note_plain_damage(self, slot: &DatabaseSlot, error: &StorageError) {
-        if slot.lock().is_none() && (error.is_corruption() || error.is_bad_sector()) {
-            self.0.damage_record.note(slot.id(), error);
-        }
     }
 }

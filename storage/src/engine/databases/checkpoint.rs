@@ -17,7 +17,7 @@
 //!   `slot.lock()` takes no mutex: it returns the `Lock` that every tenant's database has, locked or not.
 //! - A database's *backlog* has committed writes that its files may lack, one *part* for each log entry. New parts are in
 //!   memory until a checkpoint stores them in a file.
-//! - A tenant's database is *damaged* if its files are corrupted or unreadable. It then counts as locked, and its
+//! - A database is *damaged* if its files are corrupted or unreadable. It then counts as locked, and its
 //!   instance as closed. *Isolating* it rebuilds its backlog from the log.
 //! - The *structure lock* is a mutex that keeps other threads from dropping, closing or replacing a database.
 //! - `planted!` marks a deliberate bug that tests must detect. It is always false outside chaos builds.

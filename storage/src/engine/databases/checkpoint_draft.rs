@@ -18,7 +18,7 @@ use std::{
 use coffer_keyring::{DataKey, DatabaseId, KeyOwner, planted};
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord, command::Action};
 
-use super::{DatabaseSlot, Databases, Lock, checkpoint::unflushed_bytes, for_all, note::stats_end, note_of};
+use super::{DatabaseSlot, Databases, checkpoint::unflushed_bytes, for_all, note::stats_end, note_of};
 use crate::{
     encrypted_fs::KeySource,
     engine::records::{ADMIN, databases_of},
@@ -88,7 +88,7 @@ impl<'a> Draft<'a> {
         }
         draft.entries = entries.into_iter().flatten().chain(unflushed.into_values()).collect();
         draft.entries.sort_by_key(|entry| entry.slot.id());
-        if draft.entries.iter().any(|entry| entry.slot.lock().is_some_and(Lock::awaits_isolation)) {
+        if draft.entries.iter().any(|entry| entry.slot.damage().awaits_isolation()) {
             return Err(StorageError::Busy("a database is damaged"));
         }
         Ok(draft)
@@ -261,11 +261,12 @@ impl<'a> Draft<'a> {
         for entry in &mut self.entries {
             let backlog = &entry.backlog;
             let bytes = backlog.shared_bytes() + backlog.unstored_bytes();
-            // The backlog of a locked tenant can grow to gigabytes, which shared files would copy again and again.
-            let is_large =
-                entry.slot.lock().is_some() && bytes > 2 * databases.options.thresholds.backlog_bytes;
+            // The backlog of a locked tenant or of a damaged database can grow to gigabytes, which shared files would copy again
+            // and again.
+            let can_grow = entry.slot.lock().is_some() || entry.slot.is_damaged();
+            let is_large = can_grow && bytes > 2 * databases.options.thresholds.backlog_bytes;
             let is_shared = can_share && !is_large && (are_in_use || !backlog.shared().is_empty());
-            if bytes > 0 && !is_shared && entry.slot.lock().is_some() && store_own(databases, entry)? {
+            if bytes > 0 && !is_shared && can_grow && store_own(databases, entry)? {
                 // The new file follows the earlier ones by its number, so those stay too.
                 continue;
             }
@@ -279,7 +280,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Moves the ranges and the parts in memory of a tenant's backlog into one more file of the database's own. Returns false, and
+/// Moves the ranges and the parts in memory of a backlog into one more file of the database's own. Returns false, and
 /// changes nothing, if a range is damaged.
 fn store_own(databases: &Databases, entry: &mut Entry) -> Result<bool, StorageError> {
     let files = databases.backlog_files(entry.slot.id());
@@ -324,11 +325,15 @@ fn absorb(databases: &Databases, slot: &Arc<DatabaseSlot>, error: StorageError) 
     if !databases.map().holds(slot) {
         return Ok(());
     }
+    // An interrupted repair may have destroyed the key of the range.
+    if databases.check_no_repair_marker(slot.id()).is_err_and(|marker| slot.absorbs(&marker)) {
+        return Ok(());
+    }
     if !error.is_corruption() && !error.is_bad_sector() {
         return Err(error);
     }
-    if !databases.backlogs().heal(slot) && !slot.absorbs(&error) {
-        databases.backlogs().note_plain_damage(slot, &error);
+    if !databases.backlogs().heal(slot) {
+        slot.absorbs(&error);
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 
 use super::{Databases, quota};
 use crate::{
-    engine::records::{ADMIN, TenantRecords},
+    engine::records::{ADMIN, SystemKind, TenantRecords, switches::last_restore_id, system_record},
     error::StorageError,
 };
 
@@ -101,40 +101,30 @@ impl Gate<'_> {
         if planted!(WriteAfterRemoval) { Ok(()) } else { self.admit_id(id) }
     }
 
-    /// Notes that the entry `index` switches the database `id` to restored collections. Call this before the entry is published,
-    /// because the publication lets the database's sequencer go on. A restore into a copy replaces no data, and is ignored.
-    pub(in crate::engine) fn note_switch(self, id: DatabaseId, index: u64) {
-        let Some(tenant) = self.0.tenant_of(id) else { return };
-        let is_copy = self
-            .tenants()
-            .is_ok_and(|tenants| tenants.all().any(|(record, _)| record.copy_databases.contains(&id.0)));
-        if !is_copy {
-            *self.0.key_state(tenant).last_restore.lock() = index;
-        }
-    }
-
     /// Refuses a write that depends on the state at the log index `since`, if `tenant` was restored in place after that index. The
     /// write would mix the replaced state with the restored one. The check covers the whole tenant, because a write can create
     /// a database that the switch didn't know.
     ///
     /// # Errors
-    /// `TenantRestored`.
-    pub fn check_not_restored(self, tenant: TenantId, since: u64) -> Result<(), DocumentError> {
-        if *self.0.key_state(tenant).last_restore.lock() <= since {
+    /// `Locked`, with the code `TenantRestored`; the disk fails.
+    pub fn check_not_restored(self, tenant: TenantId, since: u64) -> Result<(), StorageError> {
+        let last_restore =
+            system_record(&self.0.state(ADMIN)?, SystemKind::Backup, &last_restore_id(tenant))?;
+        if last_restore.is_none_or(|record| record.revision <= since) {
             return Ok(());
         }
         let why = "the tenant was restored to another moment after this write or transaction began, which has undone its \
                    changes: check the restored data before you send it again";
-        Err(DocumentError::new(ErrorCode::TenantRestored, why))
+        Err(StorageError::Locked(DocumentError::new(ErrorCode::TenantRestored, why)))
     }
 
     /// As [`Self::check_not_restored`], for the tenant of the database `id`. A database without a tenant passes.
     ///
     /// # Errors
-    /// `Locked`, with the code `TenantRestored`.
+    /// As [`Self::check_not_restored`].
     pub(crate) fn admit_since(self, id: DatabaseId, since: u64) -> Result<(), StorageError> {
         let Some(tenant) = self.0.tenant_of(id) else { return Ok(()) };
-        self.check_not_restored(tenant, since).map_err(StorageError::Locked)
+        self.check_not_restored(tenant, since)
     }
 
     /// Checks that the quota of the tenant that has the name `name` allows a new database.

@@ -62,8 +62,6 @@ pub struct TenantKeyState {
     changed: (Mutex<()>, Condvar),
     /// The tenant's size, as last measured for its storage quota.
     pub(super) measurement: Mutex<Option<Measurement>>,
-    /// The log index of the last switch of a restore in place; 0 if this process has applied none.
-    pub(super) last_restore: Mutex<u64>,
 }
 
 /// What this member has of a tenant's key.
@@ -133,7 +131,6 @@ impl TenantKeyState {
             signals,
             changed: Default::default(),
             measurement: Mutex::default(),
-            last_restore: Mutex::default(),
         })
     }
 
@@ -319,13 +316,10 @@ impl TenantKeyState {
 }
 
 impl Lock {
-    /// Creates the lock state of a database, which starts locked.
-    pub fn new(key_state: Arc<TenantKeyState>) -> Self {
+    /// Creates the lock state of a database, which starts locked. `damage` is that of the database's slot.
+    pub fn new(key_state: Arc<TenantKeyState>, damage: Arc<Damage>) -> Self {
         let announcer = key_state.clone();
-        let damage = Damage::new(move || {
-            announcer.signals.damage.notify_one();
-            announcer.announce();
-        });
+        damage.set_tenant(key_state.id, move || announcer.announce());
         Self { key_state, damage, is_locked: AtomicBool::new(true), quota_compaction: Mutex::default() }
     }
 
@@ -342,11 +336,6 @@ impl Lock {
         let may_open =
             || self.key_state.refusal().is_none() && self.damage.stage() != Some(RepairStage::Failed);
         self.key_state.is_undecided() || (self.is_locked() && may_open())
-    }
-
-    /// Whether the database is damaged, and its backlog still lacks writes that only the log has.
-    pub fn awaits_isolation(&self) -> bool {
-        self.damage.stage() == Some(RepairStage::Found)
     }
 
     /// Marks the database as locked: requests are refused, and its sections go to the backlog. The instance stays
@@ -375,13 +364,6 @@ impl Lock {
     /// Marks the database as unlocked. If the database is open, its backlog must have been applied.
     pub fn unlock(&self) {
         self.is_locked.store(false, Ordering::SeqCst);
-    }
-
-    /// Takes a database out of service whose files have arrived damaged in a snapshot or a backup. The database was
-    /// never open and has no unflushed writes, so it counts as isolated at once.
-    pub fn record_damaged_image(&self, error: &StorageError) {
-        self.damage.record(error);
-        self.damage.set_stage(RepairStage::Isolated);
     }
 
     /// Returns the error for a request to the locked database: the key service's refusal, or else the damage, or else

@@ -10,7 +10,9 @@ mod backlogs;
 mod checkpoint;
 mod checkpoint_draft;
 mod gate;
+mod isolation;
 mod key_state;
+mod logged_writes;
 mod names;
 mod note;
 mod parallel;
@@ -28,7 +30,7 @@ use std::{
     collections::HashMap,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -47,6 +49,7 @@ use self::{
     work_queues::{Queued, WorkQueues},
 };
 pub use self::{
+    isolation::REPAIR_MARKER,
     key_state::{Lock, OPENING_LIMIT, TenantKeyState},
     names::DatabaseMap,
     note::note_of,
@@ -56,7 +59,6 @@ pub use self::{
     slot::{DatabaseSlot, KeptClosed, LatePin},
     snapshot::ReadSnapshot,
     source_snapshots::{SOURCE_SNAPSHOTS_DIR, SourceSnapshotName},
-    tenants::REPAIR_MARKER,
     work_queues::{Schedule, Work},
 };
 use crate::{
@@ -65,8 +67,8 @@ use crate::{
     engine::records::{ADMIN, TenantRecords},
     error::StorageError,
     instance::{
-        DamageRecord, DatabaseInstance, DatabaseKeys, OpenKind, Opener, Remains, SharedFiles, TenantHalf,
-        live::end_manual_compactions, opener::remove_tree, tables::check_tables,
+        DamageList, DamageRecord, DatabaseInstance, DatabaseKeys, OpenKind, Opener, Remains, SharedFiles,
+        TenantHalf, live::end_manual_compactions, opener::remove_tree, tables::check_tables,
     },
     raft_types::LogId,
 };
@@ -93,6 +95,7 @@ pub struct Databases {
     log: LogStore,
     space: DiskSpace,
     damage_record: Arc<DamageRecord>,
+    damaged: Arc<DamageList>,
     map: RwLock<DatabaseMap>,
     publication: Publication,
     /// The log index of the last checkpoint: the effects of all entries up to this index are in files.
@@ -147,6 +150,7 @@ impl Databases {
             log: log.clone(),
             space: DiskSpace::new(options, log),
             damage_record: Arc::new(DamageRecord::read(options, keyring)),
+            damaged: Arc::default(),
             map: RwLock::default(),
             publication: Publication::default(),
             checkpoint: AtomicU64::new(0),
@@ -211,7 +215,7 @@ impl Databases {
         Gate(self)
     }
 
-    /// The damaged databases that belong to no tenant.
+    /// Whether the admin database is damaged.
     pub fn damage_record(&self) -> &DamageRecord {
         &self.damage_record
     }
@@ -395,9 +399,8 @@ impl Databases {
     /// first, which blocks for some milliseconds.
     ///
     /// # Errors
-    /// `DatabaseNotFound` if the database does not exist; `Locked` if it is a tenant's database that is locked or
-    /// damaged. Any other failure to open a database also stops this member, unless the database is a tenant's or is
-    /// corrupted, and so is marked as damaged instead.
+    /// `DatabaseNotFound` if the database does not exist; `Locked` if it is damaged, or its tenant is locked. A failure to
+    /// open the database marks it as damaged. `RolledBack` if its files are ahead of the log, which stops this member.
     pub(crate) fn instance(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
         loop {
             let slot = self.map().get(id)?;
@@ -420,10 +423,22 @@ impl Databases {
         &self,
         slot: &Arc<DatabaseSlot>,
     ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
-        match slot.lock().filter(|lock| lock.is_locked()) {
-            Some(lock) => Err(lock.refusal()),
-            None => self.load(slot, false),
-        }
+        if slot.is_locked() { Err(slot.refusal()) } else { self.load(slot, false) }
+    }
+
+    /// Opens the closed databases without a tenant that must not wait for a request: those with pending work or an urgent backlog,
+    /// and those that no note describes yet. A database that doesn't open is marked as damaged. Blocks.
+    ///
+    /// # Errors
+    /// `RolledBack` if the files of a database are ahead of the log.
+    pub(crate) fn open_those_with_work(&self) -> Result<(), StorageError> {
+        let mut slots = self.slots();
+        slots.retain(|slot| slot.lock().is_none() && (slot.note().closed_stats.is_none() || slot.has_work()));
+        let open = |slot: &Arc<DatabaseSlot>| match self.reopen(slot) {
+            Ok(_) | Err(StorageError::Locked(_)) => Ok(()),
+            Err(error) => Err(error),
+        };
+        for_all(&slots, open).map(drop)
     }
 
     /// Does the work of [`Self::reopen`]. With `for_backlog`, a locked database is opened too, so that its backlog can
@@ -438,12 +453,18 @@ impl Databases {
             if !self.map().holds(slot) {
                 return Ok(None);
             }
+            let mut is_ahead_of_log = false;
             // The opening is exempt from the caller's memory budget. Other requests wait for it too, and a failure
-            // stops the member, so one request's limit must not make it fail.
+            // takes the database out of service, so one request's limit must not make it fail.
             let reopened = coffer_memory::exempt(|| {
                 slot.reopen(
                     for_backlog,
-                    |note| self.open_again(slot, note),
+                    |note| {
+                        let instance = self.open_again(slot, note)?;
+                        let reaches = self.check_log_reaches(instance.writes_end(), instance.name());
+                        is_ahead_of_log = reaches.is_err();
+                        reaches.map(|()| instance)
+                    },
                     |instance, views| match for_backlog {
                         true => views.iter().try_for_each(|view| view.pin(instance)),
                         false => self.backlogs().catch_up(slot, instance, views),
@@ -454,15 +475,12 @@ impl Databases {
                 && !matches!(error, StorageError::DatabaseNotFound(_) | StorageError::Locked(_))
                 && !self.is_closed()
             {
-                // A fault in a tenant's database takes only that database out of service.
-                if let Some(lock) = slot.lock() {
-                    lock.damage.record(error);
-                    return Err(lock.refusal());
+                // A fault in a database takes only that database out of service. A log that has lost entries is no such fault.
+                if !is_ahead_of_log {
+                    slot.damage().record(error);
+                    return Err(slot.refusal());
                 }
-                // Other damage is in the damage record, and stops the member only if an entry needs the database.
-                if !error.is_corruption() {
-                    self.log.fail(&format!("open a database: {error}"));
-                }
+                self.log.fail(&format!("open a database: {error}"));
             }
             reopened.map(Some)
         })
@@ -496,17 +514,30 @@ impl Databases {
         remains.remove()
     }
 
-    /// Opens the RocksDB instance of a closed database, and checks that its files are not ahead of the log.
+    /// Opens the RocksDB instance of a closed database. If `note` shows no write yet, missing files are created now: a member
+    /// applies the creation of a tenant's database without the tenant's key, and can't create the files then.
+    ///
+    /// # Errors
+    /// `Locked` if this member doesn't hold the tenant's key; `DamagedImage` after an interrupted repair; the files
+    /// can't be opened.
     fn open_again(
         &self,
         slot: &DatabaseSlot,
         note: &CheckpointDatabase,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
-        let instance = match slot.lock() {
-            Some(lock) => self.open_of_tenant(note, lock)?,
-            None => self.open_instance(slot.id(), false)?,
+        assert_ne!(slot.id(), ADMIN, "the admin database is never closed");
+        // An instance holds the tenant's key in a `OnceLock`, because a converted database gets the key while it is
+        // already open. Here the key is set from the start.
+        let tenant = match slot.lock() {
+            Some(lock) => {
+                assert!(self.keyring.encryption_enabled(), "a tenant's database needs encryption");
+                Arc::new(OnceLock::from(lock.key_state.key().ok_or_else(|| lock.refusal())?))
+            }
+            None => TenantHalf::default(),
         };
-        self.check_log_reaches(instance.writes_end(), instance.name())?;
+        self.check_no_repair_marker(slot.id())?;
+        let instance = self.open_with(slot.id(), tenant, note.writes_end == 0)?;
+        instance.report_damage_to(slot.damage());
         metrics::counter!("coffer_database_openings_total").increment(1);
         // A search that takes the database from a queue waits until the opening is complete.
         self.work_queues().add([slot.id()]);
@@ -551,18 +582,19 @@ impl Databases {
     }
 
     /// Opens the RocksDB instance of a database that belongs to no tenant, in the live generation and with its keys
-    /// from the keyring. With `create`, a missing database is created. Missing or corrupted files are noted in the damage record.
+    /// from the keyring. With `create`, a missing database is created. Missing or corrupted files of the admin database
+    /// are noted in the damage record.
     pub(crate) fn open_instance(
         &self,
         id: DatabaseId,
         create: bool,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
         self.open_with(id, TenantHalf::default(), create).inspect_err(|error| {
-            if error.is_corruption()
+            let is_damage = error.is_corruption()
                 || error.is_bad_sector()
-                || matches!(error, StorageError::RolledBack { .. })
-            {
-                self.damage_record.note(id, error);
+                || matches!(error, StorageError::RolledBack { .. });
+            if id == ADMIN && is_damage {
+                self.damage_record.note(error);
             }
         })
     }
@@ -581,9 +613,10 @@ impl Databases {
         let db = self.opener.open(kind, &dir, Arc::new(keys), create)?;
         check_tables(&self.opener, &db, &dir)?;
         let instance = DatabaseInstance::new(id, &dir, db, &self.opener)?.with_half(tenant);
-        Ok(Arc::new(match kind {
-            OpenKind::Database => instance.with_damage_record(self.damage_record.clone()),
-            OpenKind::TenantDatabase | OpenKind::Log => instance,
+        Ok(Arc::new(if id == ADMIN {
+            instance.with_damage_record(self.damage_record.clone())
+        } else {
+            instance
         }))
     }
 }

@@ -16,10 +16,8 @@ pub struct Signals {
     pub wanted: TenantQueue,
     /// The tenants whose state or backlog may have changed, for the member's tenant supervisor to review.
     pub changed: TenantQueue,
-    /// Changes with any tenant's key, and when any database is locked, unlocked, found damaged or repaired.
+    /// Changes with any tenant's key, and when a tenant's database is locked, unlocked, found damaged or repaired.
     pub any_change: watch::Sender<()>,
-    /// Wakes the repair task when a database is found damaged, or its repair reaches another stage.
-    pub damage: Notify,
 }
 
 /// A set of tenants that wait to be handled by a single consumer task. A tenant is in the set at most once.

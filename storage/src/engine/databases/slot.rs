@@ -25,8 +25,9 @@ use super::{
     note::stats_end,
 };
 use crate::{
+    engine::records::ADMIN,
     error::StorageError,
-    instance::{Backlog, DatabaseInstance, Pinned, Remains, RemainsCell},
+    instance::{Backlog, Damage, DamageList, DatabaseInstance, Pinned, Remains, RemainsCell},
 };
 
 /// A database that is open, or closed until its next use.
@@ -42,6 +43,8 @@ pub struct DatabaseSlot {
     rewrite: Mutex<()>,
     /// The lock state of a tenant's database; empty for other databases.
     lock: OnceLock<Lock>,
+    /// Never found in the admin database.
+    damage: Arc<Damage>,
     /// The committed sections that may not be in the database's files. Lock `state` first when both are needed.
     backlog: Mutex<Backlog>,
     /// Whether a [`KeptClosed`] exists. The mutex is held while the database is opened, and is taken before `state`.
@@ -80,23 +83,41 @@ struct SlotState {
 }
 
 impl DatabaseSlot {
-    /// Creates the slot of a database that is already open.
-    pub fn open(instance: Arc<DatabaseInstance>) -> Self {
-        let note = CheckpointDatabase { database_id: instance.id().0, ..CheckpointDatabase::default() };
-        Self::new(note, Some(instance))
+    /// Creates the slot of a database that is already open, and has no backlog. Its damage will be listed in `damaged`.
+    pub fn open(instance: Arc<DatabaseInstance>, damaged: &Arc<DamageList>) -> Self {
+        let note = CheckpointDatabase {
+            database_id: instance.id().0,
+            writes_end: instance.flushed_end(),
+            ..CheckpointDatabase::default()
+        };
+        let slot = Self::new(note, Some(instance.clone()), damaged);
+        if slot.id != ADMIN {
+            instance.report_damage_to(&slot.damage);
+        }
+        slot
     }
 
     /// Creates the slot of a closed database, which `note` describes.
-    pub fn closed(note: CheckpointDatabase) -> Self {
-        Self::new(note, None)
+    pub fn closed(note: CheckpointDatabase, damaged: &Arc<DamageList>) -> Self {
+        Self::new(note, None, damaged)
     }
 
     /// Creates the slot of a tenant's database, which `note` describes. The database starts closed and locked.
-    pub(crate) fn locked(note: CheckpointDatabase, key_state: Arc<TenantKeyState>) -> Self {
-        Self { lock: Lock::new(key_state).into(), ..Self::closed(note) }
+    pub(crate) fn locked(
+        note: CheckpointDatabase,
+        key_state: Arc<TenantKeyState>,
+        damaged: &Arc<DamageList>,
+    ) -> Self {
+        let slot = Self::closed(note, damaged);
+        slot.convert(Lock::new(key_state, slot.damage.clone()));
+        slot
     }
 
-    fn new(note: CheckpointDatabase, instance: Option<Arc<DatabaseInstance>>) -> Self {
+    fn new(
+        note: CheckpointDatabase,
+        instance: Option<Arc<DatabaseInstance>>,
+        damaged: &Arc<DamageList>,
+    ) -> Self {
         let id = DatabaseId(note.database_id);
         let state =
             SlotState { instance, note, awaited: Vec::new(), unloaded: Weak::new(), is_closed: false };
@@ -107,6 +128,7 @@ impl DatabaseSlot {
             crowded_checks: AtomicU32::new(0),
             rewrite: Mutex::default(),
             lock: OnceLock::new(),
+            damage: Damage::new(id, damaged),
             backlog: Mutex::new(Backlog::new(note.backlog.unwrap_or_default())),
             is_kept_closed: Mutex::new(false),
             may_open: Condvar::new(),
@@ -156,9 +178,14 @@ impl DatabaseSlot {
         assert!(self.lock.set(lock).is_ok(), "the database to convert already belongs to a tenant");
     }
 
-    /// Whether this is a tenant's database that this member can't serve now, for example without the tenant's key.
+    /// Whether this member can't serve the database now: the database is damaged, or is a tenant's that is not unlocked.
     pub fn is_locked(&self) -> bool {
-        self.lock().is_some_and(Lock::is_locked)
+        self.lock().map_or_else(|| self.is_damaged(), Lock::is_locked)
+    }
+
+    /// The error for a request that has found the database [locked](Self::is_locked).
+    pub fn refusal(&self) -> StorageError {
+        self.lock().map_or_else(|| self.damage.refusal(), Lock::refusal)
     }
 
     /// Whether fetching the tenant's key would not make the database available: it is damaged, or it is locked because
@@ -167,17 +194,22 @@ impl DatabaseSlot {
         self.is_damaged() || self.lock().is_some_and(|lock| lock.is_locked() && !lock.is_opening())
     }
 
-    /// Whether this is a tenant's database whose files are damaged on this member.
-    pub fn is_damaged(&self) -> bool {
-        self.lock().is_some_and(|lock| lock.damage.is_found())
+    /// Whether this member's files of the database are damaged, and how far their repair is.
+    pub fn damage(&self) -> &Arc<Damage> {
+        &self.damage
     }
 
-    /// Marks a tenant's database as damaged if `error` shows that one of its files is corrupted or unreadable.
+    /// Whether the database is out of service because of its files.
+    pub fn is_damaged(&self) -> bool {
+        self.damage.is_found()
+    }
+
+    /// Marks the database as damaged if `error` shows that one of its files is corrupted or unreadable.
     ///
     /// Returns true if the database is damaged now, so that the error must not stop the member. Always returns false
-    /// for a database that belongs to no tenant.
+    /// for the admin database.
     pub fn absorbs(&self, error: &StorageError) -> bool {
-        self.lock().is_some_and(|lock| lock.damage.absorbs(error))
+        self.id != ADMIN && self.damage.absorbs(error)
     }
 
     /// Whether RocksDB has the database's files open, if only for the last reader of an unloaded instance.
@@ -245,8 +277,7 @@ impl DatabaseSlot {
             let backlog = self.backlog();
             // Until a damaged database is isolated, its newest writes may be in the log alone. `wall_end` covers them,
             // because it advances with every section.
-            let awaits_isolation = self.lock().is_some_and(Lock::awaits_isolation);
-            backlog.end().max(if awaits_isolation { backlog.note().wall_end } else { 0 })
+            backlog.end().max(if self.damage.awaits_isolation() { backlog.note().wall_end } else { 0 })
         };
         backlog_end.max(self.applied_end())
     }
@@ -288,8 +319,7 @@ impl DatabaseSlot {
     pub fn has_work(&self) -> bool {
         let applied_end = self.applied_end();
         let is_urgent = self.backlog().is_urgent(applied_end);
-        let is_only_in_log =
-            self.lock().is_some_and(Lock::awaits_isolation) && self.writes_end() > applied_end;
+        let is_only_in_log = self.damage.awaits_isolation() && self.writes_end() > applied_end;
         is_urgent || is_only_in_log || (applied_end > 0 && self.note().closed_stats.is_none())
     }
 
@@ -357,20 +387,35 @@ impl DatabaseSlot {
         if state.is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
-        if let Some(lock) =
-            self.lock().filter(|lock| lock.damage.is_found() || (lock.is_locked() && !for_backlog))
-        {
-            return Err(lock.refusal());
+        if self.is_damaged() || (self.is_locked() && !for_backlog) {
+            return Err(self.refusal());
         }
         self.note_use();
         if let Some(instance) = &state.instance {
             return Ok(instance.clone());
         }
         let instance = open(&state.note)?;
-        instance.check_reaches(state.note.writes_end)?;
-        catch_up(&instance, &Vec::from_iter(state.awaited.drain(..).filter_map(|view| view.upgrade())))?;
+        let caught_up = instance.check_reaches(state.note.writes_end).and_then(|()| {
+            catch_up(&instance, &Vec::from_iter(state.awaited.drain(..).filter_map(|view| view.upgrade())))
+        });
+        if let Err(error) = caught_up {
+            // A view may have pinned the instance already, and then keeps the files open.
+            instance.close();
+            state.unloaded = instance.remains_cell();
+            return Err(error);
+        }
         state.instance = Some(instance.clone());
         Ok(instance)
+    }
+
+    /// Describes the files that a repair has put in place of the damaged ones. The views that wait for the database to open get
+    /// nothing, because the new files can have later writes than those views.
+    pub fn take_repaired_files(&self, note: CheckpointDatabase, backlog: Backlog) {
+        let mut state = self.state.write();
+        assert!(state.instance.is_none(), "a database is closed while its files are replaced");
+        state.note = note;
+        state.awaited.clear();
+        *self.backlog() = backlog;
     }
 
     /// Closes the instance until the next access, and stores `note` to describe it. Returns false, and changes nothing,
@@ -397,6 +442,7 @@ impl DatabaseSlot {
     pub fn close(&self) {
         let mut state = self.state.write();
         state.is_closed = true;
+        self.damage.retire();
         if let Some(instance) = &state.instance {
             instance.close();
         }

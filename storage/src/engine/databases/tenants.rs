@@ -1,5 +1,5 @@
-//! The methods of `Databases` that concern the databases of tenants: their keys, their backlogs, when their files can
-//! be trusted, and what happens when those files are damaged.
+//! The methods of `Databases` that concern the databases of tenants: their keys, their backlogs, and when their files
+//! can be trusted.
 //!
 //! Terms:
 //! - A *section* is one database's part of a log entry. A tenant's sections are encrypted with the tenant's key
@@ -19,32 +19,23 @@
 //! - A write is *published* once readers can see it. `applied()` and `published_index()` both name the last published
 //!   entry.
 
-use std::ops::RangeInclusive;
-use std::sync::{Arc, OnceLock, atomic::Ordering};
+use std::sync::{Arc, atomic::Ordering};
 use std::time::Instant;
 
 use coffer_keyring::{DatabaseId, KeyOwner, TenantId};
-use coffer_proto::internal::v1::{CheckpointDatabase, Command, SealedSection, command::Action};
-use openraft::EntryPayload;
+use coffer_proto::internal::v1::CheckpointDatabase;
 
-use super::{DatabaseSlot, Databases, Lock, OPENING_LIMIT, Signals, TenantKeyState};
+use super::{DatabaseSlot, Databases, OPENING_LIMIT, Signals, TenantKeyState};
 use crate::{
     encrypted_fs::KeySource,
     engine::{records::TenantRecords, state::State},
     error::StorageError,
-    instance::{BacklogFiles, DatabaseInstance, RepairStage, RingKeys, opener::instance_name},
+    instance::{BacklogFiles, RingKeys},
     raft_types::LogId,
 };
 
-/// The name of an empty file in a database's directory, which exists while a repair replaces the database's files.
-/// After a crash, the marker shows that the files, the keys and the checkpoint record may not belong together.
-pub const REPAIR_MARKER: &str = "REPAIRING";
-
-/// How many bytes of the log `read_commands` reads into memory at a time.
-const LOG_BUDGET: u64 = 8 << 20;
-
 impl Databases {
-    /// Whether a database belongs to a tenant and can't be served by this member now. False if it doesn't exist.
+    /// Whether a database can't be served by this member now. False if it doesn't exist.
     ///
     /// A database is locked while this member lacks the tenant's key, until its backlog is applied, while its files may
     /// be ahead of the published entry (see `ahead_until`), and while it is damaged. Requests are refused elsewhere, by
@@ -116,7 +107,7 @@ impl Databases {
     }
 
     /// The notifications, shared by all tenants, by which the engine wakes the member's background tasks: a tenant's
-    /// key must be fetched, a tenant's state has changed, or a database was found damaged.
+    /// key must be fetched, or a tenant's state has changed.
     pub(in crate::engine) fn signals(&self) -> &Signals {
         &self.signals
     }
@@ -163,7 +154,7 @@ impl Databases {
     pub(crate) fn tenant_slot(&self, note: CheckpointDatabase) -> Option<DatabaseSlot> {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id))?;
         let key_state = self.key_state(mark.id);
-        let slot = DatabaseSlot::locked(self.with_conversion(note), key_state.clone());
+        let slot = DatabaseSlot::locked(self.with_conversion(note), key_state.clone(), &self.damaged);
         if slot.has_work() || mark.conversion.is_some_and(|conversion| conversion.has_earlier_files) {
             key_state.want();
         }
@@ -174,7 +165,7 @@ impl Databases {
     ///
     /// A conversion flushes its entry to the database's files before the keystore records it. So the files are known to
     /// reach that entry, without opening them. The note's statistics are outdated then, and are removed.
-    fn with_conversion(&self, note: CheckpointDatabase) -> CheckpointDatabase {
+    pub(in crate::engine) fn with_conversion(&self, note: CheckpointDatabase) -> CheckpointDatabase {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id));
         match mark.and_then(|mark| mark.conversion) {
             Some(conversion) if conversion.log_index >= note.writes_end => CheckpointDatabase {
@@ -184,115 +175,6 @@ impl Databases {
                 ..note
             },
             _ => note,
-        }
-    }
-
-    /// Isolates each database that was newly found damaged: closes it without a flush, which could fail, and rebuilds
-    /// its backlog from the log as a restart would. The database thus loses no write, even if the log is purged before
-    /// the repair. Blocks.
-    ///
-    /// The repair task calls this when damage is reported. So do every checkpoint, before it lets the log be purged,
-    /// and the locking of a tenant.
-    ///
-    /// # Errors
-    /// The log can't be read: the member must stop.
-    pub(crate) fn isolate_damaged(&self) -> Result<(), StorageError> {
-        let slots = if self.has_tenants() { self.slots() } else { Vec::new() };
-        for slot in slots {
-            let Some(lock) = slot.lock().filter(|lock| lock.awaits_isolation()) else { continue };
-            // Exclude checkpoints, hold back the next log entry, and then exclude drops and closes.
-            let _between_checkpoints = self.checkpoint_turn();
-            let _between_entries = self.apply_turn();
-            let _structure = self.structure();
-            // While this thread waited for the locks, the database may have been dropped, replaced or isolated.
-            if !self.map().holds(&slot) || !lock.awaits_isolation() {
-                continue;
-            }
-            lock.lock();
-            let note = self.with_conversion(slot.note());
-            // Keep only the part of the backlog that is in files. The log has everything after that part, the last
-            // checkpoint and the position in the note. The database's files may reach further than the note says, in
-            // which case the backlog repeats some of their writes.
-            let mut backlog = slot.backlog().only_stored();
-            let first = (self.checkpoint_index() + 1).max(note.writes_end).max(backlog.end());
-            self.read_sealed_sections(first..=self.published_index(), |database, log_id, now_ms, sealed| {
-                if database == slot.id() {
-                    backlog.append(note.writes_end, log_id, now_ms, sealed);
-                }
-                Ok(())
-            })?;
-            *slot.backlog() = backlog;
-            slot.set_note(note);
-            slot.unload().iter().for_each(|instance| instance.close());
-            // Make open read snapshots release the instance, which they would otherwise keep in memory.
-            self.forget_closed_versions();
-            self.work_queues().add([slot.id()]);
-            lock.damage.set_stage(RepairStage::Isolated);
-        }
-        Ok(())
-    }
-
-    /// Reads the log entries with these `indexes`, and passes each encrypted section of a tenant to `take`, together
-    /// with its database, its entry's id and its entry's wall time. Decrypts nothing. Blocks.
-    ///
-    /// Callers fill backlogs with the sections: that of a damaged database, and those of images that are being made or
-    /// installed.
-    ///
-    /// # Errors
-    /// The errors of `take`; `Busy` if the log no longer has the entries; the disk fails.
-    pub(crate) fn read_sealed_sections(
-        &self,
-        indexes: RangeInclusive<u64>,
-        mut take: impl FnMut(DatabaseId, &LogId, i64, &SealedSection) -> Result<(), StorageError>,
-    ) -> Result<(), StorageError> {
-        self.read_commands(indexes, |log_id, command| {
-            let Some(Action::Effects(effects)) = &command.action else { return Ok(()) };
-            for section in &effects.sections {
-                let Some(sealed) = &section.sealed else { continue };
-                take(DatabaseId(section.database_id), log_id, command.now_ms, sealed)?;
-            }
-            Ok(())
-        })
-    }
-
-    /// Passes the commands of the log entries with these `indexes` to `take`, each with its entry's id. Blocks.
-    ///
-    /// # Errors
-    /// As [`Self::read_sealed_sections`].
-    pub(super) fn read_commands(
-        &self,
-        indexes: RangeInclusive<u64>,
-        mut take: impl FnMut(&LogId, &Command) -> Result<(), StorageError>,
-    ) -> Result<(), StorageError> {
-        let (mut next, last) = indexes.into_inner();
-        while next <= last {
-            let entries = self.log.read_present(next..=last, LOG_BUDGET)?;
-            if entries.first().is_none_or(|first| first.log_id.index != next) {
-                return Err(StorageError::Busy("the log was purged while a tenant's database was copied"));
-            }
-            next += entries.len() as u64;
-            for entry in &entries {
-                let EntryPayload::Normal(proposal) = &entry.payload else { continue };
-                // An unreadable entry is skipped here, because it stops the member when it is applied.
-                take(&entry.log_id, &proposal.decode().unwrap_or_default())?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that no crash has interrupted a repair of a database. Any failure to look up the marker, not only "not
-    /// found", counts as its absence.
-    ///
-    /// # Errors
-    /// `DamagedImage` if the database's directory contains the `REPAIR_MARKER`.
-    pub(crate) fn check_no_repair_marker(&self, id: DatabaseId) -> Result<(), StorageError> {
-        let dir = self.dir(id);
-        match self.opener.disk().metadata(&dir.join(REPAIR_MARKER)) {
-            Ok(_) => Err(StorageError::DamagedImage(format!(
-                "the repair of {} was interrupted",
-                instance_name(&dir)
-            ))),
-            Err(_) => Ok(()),
         }
     }
 
@@ -328,27 +210,5 @@ impl Databases {
         let keys: Arc<dyn KeySource> = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
         let keys = self.keyring.encryption_enabled().then_some(keys);
         BacklogFiles { disk: self.opener.disk().clone(), keys, dir: self.dir(id) }
-    }
-
-    /// Opens the RocksDB instance of a tenant's database. If `note` shows no write yet, the files are created now: a
-    /// member applies the database's creation without the tenant's key, and can't create them then.
-    ///
-    /// # Errors
-    /// `Locked` if this member doesn't hold the tenant's key; `DamagedImage` after an interrupted repair; the files
-    /// can't be opened.
-    pub(super) fn open_of_tenant(
-        &self,
-        note: &CheckpointDatabase,
-        lock: &Lock,
-    ) -> Result<Arc<DatabaseInstance>, StorageError> {
-        assert!(self.keyring.encryption_enabled(), "a tenant's database can't be opened without encryption");
-        let id = DatabaseId(note.database_id);
-        let held = lock.key_state.key().ok_or_else(|| lock.refusal())?;
-        self.check_no_repair_marker(id)?;
-        // An instance holds the tenant's key in a `OnceLock`, because a converted database gets the key while it is
-        // already open. Here the key is set from the start.
-        let instance = self.open_with(id, Arc::new(OnceLock::from(held)), note.writes_end == 0)?;
-        instance.report_damage_to(&lock.damage);
-        Ok(instance)
     }
 }

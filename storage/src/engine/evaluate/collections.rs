@@ -145,8 +145,18 @@ pub fn rename_collection(
     Ok(result)
 }
 
-/// Gives temporary collections their names: `staged` has each with its new name. All other collections are dropped if it `replaces`
-/// them, and must not exist otherwise. Returns the changes and their events.
+/// What [`publish_staged`] does with the collections that a database has already.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OtherCollections {
+    /// The staged collections replace all of them.
+    Dropped,
+    /// There must be none.
+    Refused,
+    /// They stay, and none may have a name that a staged collection gets.
+    Kept,
+}
+
+/// Gives temporary collections their names: `staged` has each with its new name. Returns the changes and their events.
 ///
 /// # Errors
 /// `NamespaceExists`, `NamespaceNotFound`; the disk fails.
@@ -154,17 +164,18 @@ pub fn publish_staged(
     state: &State,
     command: &Command,
     staged: &[(String, String)],
-    replaces: bool,
+    others: OtherCollections,
 ) -> Result<(Changes, Option<Vec<Event>>), StorageError> {
     let events = records_events(state, command)?.then(Vec::new);
     let mut evaluation = Evaluation { events, ..Evaluation::new(state, command) };
     for record in state.collections()?.iter().filter(|record| !record.name.starts_with(TEMPORARY_PREFIX)) {
-        if !replaces {
-            let why = "a target database has collections: choose another suffix, or drop that database first";
+        if others == OtherCollections::Dropped {
+            evaluation.remove_collection(record);
+            evaluation.record(|| Ok(event_of(record, EventKind::Drop)))?;
+        } else if others == OtherCollections::Refused || staged.iter().any(|(_, to)| *to == record.name) {
+            let why = "the target exists, and a restore under another name never overwrites: choose another name, or drop the target first";
             return Err(DocumentError::new(ErrorCode::NamespaceExists, why).into());
         }
-        evaluation.remove_collection(record);
-        evaluation.record(|| Ok(event_of(record, EventKind::Drop)))?;
     }
     for (name, to) in staged {
         let record = named_or_view(&evaluation, name)?;

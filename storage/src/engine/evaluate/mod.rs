@@ -44,7 +44,7 @@ use coffer_proto::internal::v1::{Command, CommandResult, Event, command::Action}
 use self::evaluation::Evaluation;
 pub use self::{
     check::{check_delete, check_update, check_update_and_insert},
-    collections::publish_staged,
+    collections::{OtherCollections, publish_staged},
     dropped_sessions::{drop_database, dropped_state},
     explain::{WriteCost, WritePlan},
     indexes::find_index,

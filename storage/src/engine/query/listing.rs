@@ -107,8 +107,6 @@ impl Catalogs {
         locks().for_each(|lock| lock.key_state.wait_while(until, || lock.is_opening()));
         let open = |slot: &Arc<DatabaseSlot>| match self.databases.reopen(slot) {
             Ok(_) | Err(StorageError::Locked(_) | StorageError::DatabaseNotFound(_)) => Ok(()),
-            // The damage record has the database, and the list must still show the others.
-            Err(error) if error.is_corruption() => Ok(()),
             Err(error) => Err(error),
         };
         outdated.iter().try_for_each(open)

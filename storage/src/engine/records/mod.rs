@@ -4,13 +4,14 @@ mod admin;
 mod cluster_clock;
 mod collections;
 mod commits;
-mod custom_data;
+mod detached;
 mod event_log;
 mod expiry;
 mod position;
 mod retries;
 mod search_indexes;
 pub mod shared;
+pub mod switches;
 mod system_kind;
 mod system_record;
 mod tenants;
@@ -27,14 +28,14 @@ pub use self::{
         staged_collection, stored_bytes, summary, type_name, uuid,
     },
     commits::{commit_record, last_commit, last_commit_ms},
-    custom_data::{DetachedUser, detach_custom_data, detach_stored_custom_data, user_tag},
+    detached::{Incomplete, detach, detach_stored, role_tag, user_tag},
     event_log::{EventLog, Records},
     expiry::expiries,
     position::Position,
     retries::{MAX_RECORDS_READ, SESSION_MS, newest_minute, newest_time_of, newest_within},
     search_indexes::{list_search_indexes, search_index_id},
     system_kind::SystemKind,
-    system_record::{SystemRecord, decode_system_record, has_recorded},
+    system_record::{SystemRecord, decode_system_record, has_recorded, system_record},
     tenants::{
         SHREDDING_ORDER, TenantRecords, decode_tenant, detach_stored_wrap, detach_wrap, last_tenant_change,
     },

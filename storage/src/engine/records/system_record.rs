@@ -35,6 +35,19 @@ pub fn decode_system_record(admin: &DatabaseInstance, bytes: &[u8]) -> Result<Sy
     Ok(SystemRecord { revision: record.revision, value: record.value })
 }
 
+/// The record `id` of a `kind` in the state `admin`; `None` if it does not exist.
+///
+/// # Errors
+/// The disk fails.
+pub fn system_record(
+    admin: &State,
+    kind: SystemKind,
+    id: &str,
+) -> Result<Option<SystemRecord>, StorageError> {
+    let bytes = admin.get(&Key::system(kind.number(), id))?;
+    bytes.map(|bytes| decode_system_record(&admin.instance, &bytes)).transpose()
+}
+
 /// Whether the log has recorded that all members know `feature`. Commands on system records don't say which version is in force.
 ///
 /// # Errors

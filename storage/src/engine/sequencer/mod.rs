@@ -32,7 +32,7 @@ pub use self::{
     commit::Commit,
     continuation::Continuation,
     search::{Search, window_of},
-    switch::{LAST_SWITCH, Switch},
+    switch::{Switch, SwitchKind},
 };
 use super::{
     SHORT_BYTES,
@@ -241,9 +241,8 @@ impl Sequencer {
         // Each member destroys keys of its own, so a drop stays a command.
         let is_drop = matches!(command.action, Some(Action::DropDatabase(_)));
         let is_conversion = matches!(command.action, Some(Action::ConvertDatabase(_)));
-        let is_of_tenant = databases.tenant_of(self.database).is_some();
-        if is_conversion || (is_of_tenant && is_drop) {
-            return match self.command_of_tenant(manager, request) {
+        if is_conversion || (is_drop && databases.name(self.database).is_some()) {
+            return match self.drop_or_convert(manager, request) {
                 // Members refuse it.
                 Err(StorageError::DatabaseNotFound(_)) if is_conversion => {
                     Ok(self.unevaluated(manager, request, command))
@@ -275,8 +274,8 @@ impl Sequencer {
         }
     }
 
-    /// Proposes a conversion, or the drop of a tenant's database, once all earlier proposals are applied.
-    fn command_of_tenant(
+    /// Proposes the conversion or the drop of the database, once all earlier proposals are applied.
+    fn drop_or_convert(
         &mut self,
         manager: &TransactionManager,
         request: &Request,

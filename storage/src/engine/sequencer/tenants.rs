@@ -1,4 +1,4 @@
-//! What a leader does for the databases of tenants: members may be unable to read them, and the log must be.
+//! What a leader does because members may be unable to read a database, and because the log must not reveal a tenant's data.
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
@@ -37,7 +37,7 @@ pub fn seal(entry: &mut Command, state: &State, time_ms: i64) -> Result<(), Stor
     effects.sections.iter_mut().try_for_each(|section| key.seal(section, time_ms))
 }
 
-/// A conversion, or the drop of a tenant's database, with all that members would otherwise read from the database. Nothing
+/// The conversion or the drop of a database, with all that members would otherwise read from the database. Nothing
 /// may be pending.
 ///
 /// # Errors
@@ -51,7 +51,7 @@ pub fn complete(databases: &Databases, mut command: Command) -> Result<Command, 
             conversion.time_ms = newest_time_of(&instance)?.unwrap_or(0);
             return Ok(Command { action: Some(Action::ConvertDatabase(conversion)), ..command });
         }
-        _ => unreachable!("no other command of a tenant's database stays one"),
+        _ => unreachable!("all other commands of a database become effects"),
     };
     let id = DatabaseId(drop.database_id);
     if std::mem::take(&mut drop.only_if_empty) && !databases.state(id)?.collections()?.is_empty() {
@@ -59,7 +59,7 @@ pub fn complete(databases: &Databases, mut command: Command) -> Result<Command, 
     }
     let slot = databases.map().get(id)?;
     // Otherwise its name could never be used again, as for a restore.
-    let is_beyond_repair = slot.lock().is_some_and(|lock| lock.damage.stage() == Some(RepairStage::Failed));
+    let is_beyond_repair = slot.damage().stage() == Some(RepairStage::Failed);
     let state = match databases.state(id).and_then(|state| dropped_state(&state, &command)) {
         Err(StorageError::Locked(_)) if drop.even_if_locked || is_beyond_repair => {
             let log_index = slot.writes_end().saturating_sub(1);
@@ -68,7 +68,8 @@ pub fn complete(databases: &Databases, mut command: Command) -> Result<Command, 
         }
         state => state?,
     };
-    let time_ms = slot.lock().map_or(0, |_| slot.backlog().note().time_ms);
+    // The sessions in the state of a readable database without a tenant have all its log times.
+    let time_ms = if slot.lock().is_some() || slot.is_damaged() { slot.backlog().note().time_ms } else { 0 };
     let tenant_id = databases.tenant_of(id).map_or(0, |tenant| tenant.0);
     drop.state = Some(DroppedState { time_ms, tenant_id, ..state });
     Ok(Command { action: Some(Action::DropDatabase(drop)), ..command })

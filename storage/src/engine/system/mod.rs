@@ -12,7 +12,7 @@ pub use self::retention::{RETENTION_PARAMETER, Retention};
 use self::{cache::SystemCache, features::RecordedFeatures};
 use super::{
     databases::Databases,
-    records::{SystemRecord, TenantRecords, decode_system_record},
+    records::{SystemRecord, TenantRecords, decode_system_record, stored_membership, system_record},
 };
 use crate::{
     engine::records::{ADMIN, SystemKind},
@@ -40,11 +40,16 @@ impl SystemRecords {
     /// # Errors
     /// The engine is closing, or the disk fails.
     pub fn record(&self, kind: SystemKind, id: &str) -> Result<Option<SystemRecord>, StorageError> {
-        let admin = self.databases.state(ADMIN)?;
-        admin
-            .get(&Key::system(kind.number(), id))?
-            .map(|bytes| decode_system_record(&admin.instance, &bytes))
-            .transpose()
+        system_record(&self.databases.state(ADMIN)?, kind, id)
+    }
+
+    /// The ids of the members in the membership that the admin database has stored.
+    ///
+    /// # Errors
+    /// The record of the membership is unreadable.
+    pub fn member_ids(&self) -> Result<Vec<u64>, StorageError> {
+        let admin = self.databases.admin()?;
+        Ok(stored_membership(&admin)?.membership().nodes().map(|(id, _)| *id).collect())
     }
 
     /// All records of a kind with their ids, sorted by id.

@@ -1,7 +1,7 @@
 //! One database of a copy, on the receiver.
 //!
 //! The writes that follow the database's files wait in a backlog. A tenant's database keeps that backlog until the database
-//! is unlocked. Any other database applies its backlog before the copy ends.
+//! is unlocked, and a lost database until it is repaired. Any other database applies its backlog before the copy ends.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -45,6 +45,16 @@ impl IncomingDatabase {
 
     pub fn is_of_tenant(&self) -> bool {
         self.state.tenant_id != 0
+    }
+
+    /// Whether the database comes without files, because no member that the sender could reach was able to read it.
+    pub fn is_lost(&self) -> bool {
+        !self.is_of_tenant() && !self.state.damage.is_empty()
+    }
+
+    /// Whether the receiver can't open the database, and so leaves the later writes in the backlog.
+    pub fn stays_closed(&self) -> bool {
+        self.is_of_tenant() || self.is_lost()
     }
 
     /// One more than the index of the database's last write.
@@ -107,7 +117,7 @@ impl IncomingDatabase {
 
     /// The size of the saved writes that [`IncomingDatabase::apply`] has left.
     pub fn unapplied_bytes(&self) -> u64 {
-        if self.is_of_tenant() { 0 } else { self.backlog.note().bytes - self.state.applied_bytes }
+        if self.stays_closed() { 0 } else { self.backlog.note().bytes - self.state.applied_bytes }
     }
 
     /// Opens a complete database that is no tenant's.
@@ -162,10 +172,10 @@ impl IncomingDatabase {
             0,
             "its files have all its writes"
         );
-        CheckpointDatabase { backlog: self.is_of_tenant().then(|| self.backlog.note()), ..self.note }
+        CheckpointDatabase { backlog: self.stays_closed().then(|| self.backlog.note()), ..self.note }
     }
 
-    fn backlog_files(&self, databases: &Databases) -> BacklogFiles {
+    pub fn backlog_files(&self, databases: &Databases) -> BacklogFiles {
         let keys = self.keys.key().map(|key| Arc::new(FixedKey::new(key)) as Arc<dyn KeySource>);
         BacklogFiles { disk: databases.opener().disk().clone(), keys, dir: self.dir.clone() }
     }

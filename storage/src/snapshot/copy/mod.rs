@@ -4,6 +4,8 @@
 //! databases that the receiver already has. So each byte travels once, nobody keeps the log for the whole copy, and the copy ends
 //! whenever the link is faster than the writes. The admin database comes last, as it is after the entry at which the copy ends.
 //!
+//! A [repair](super::Repair) is a copy of a single database, which any peer can send.
+//!
 //! The receiver saves its progress, and any leader can continue from there. In a copy of many databases, the new files
 //! become durable together, with one sync before each save.
 //!
@@ -23,6 +25,7 @@ mod sender;
 mod source_snapshot;
 
 pub use receiver::CopyReceiver;
+pub(super) use receiver::SingleCopy;
 pub(crate) use record::{remove_overtaken_copy, reseal_copy};
 pub use sender::{CopyLink, CopySender};
 pub use source_snapshot::read_export;

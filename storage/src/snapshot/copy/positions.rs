@@ -1,6 +1,9 @@
 //! How far each database is, on the leader and in a copy, and the steps that bring a copy along the log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
@@ -9,7 +12,7 @@ use coffer_proto::internal::v1::{
 use openraft::EntryPayload;
 
 use crate::{
-    engine::{ADMIN, DatabaseSlot, Databases, databases_of},
+    engine::{ADMIN, DatabaseSlot, databases_of},
     instance::as_part,
     raft_types::{Entry, wire},
 };
@@ -39,10 +42,10 @@ impl Position {
         }
     }
 
-    /// Those of this member. The caller holds the turn of apply, so that all are of the same entry.
-    pub fn of_all(databases: &Databases) -> Positions {
-        let slots = databases.slots().into_iter().filter(|slot| slot.id() != ADMIN);
-        slots.map(|slot| (slot.id(), Self::of_slot(&slot))).collect()
+    /// The positions of this member's `slots`. The caller holds the turn of apply, so that all are of the same entry.
+    pub fn of_all(slots: &[Arc<DatabaseSlot>]) -> Positions {
+        let slots = slots.iter().filter(|slot| slot.id() != ADMIN);
+        slots.map(|slot| (slot.id(), Self::of_slot(slot))).collect()
     }
 }
 

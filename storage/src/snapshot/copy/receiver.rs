@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use coffer_keyring::{DatabaseId, TenantId};
+use coffer_keyring::{DatabaseId, StagedKey, TenantId};
 use coffer_proto::internal::v1::{
-    CopyAnswer, CopyBegin, CopyChunk, CopySave, SnapshotHeader, copy_step::Step,
+    CheckpointDatabase, CopyAnswer, CopyBegin, CopyChunk, CopySave, SnapshotHeader, copy_step::Step,
 };
 
 use super::{
@@ -20,8 +20,10 @@ use crate::{
     Room,
     engine::{ADMIN, Engine, StagingGuard, database_dir, note_of, read_catalog, stored_membership},
     error::StorageError,
-    instance::{DatabaseInstance, Image, ImageWriter, Loader, opener::remove_tree, staged_keys},
-    raft_types::Vote,
+    instance::{
+        BacklogFiles, DatabaseInstance, Image, ImageWriter, Loader, opener::remove_tree, staged_keys,
+    },
+    raft_types::{SnapshotMeta, Vote},
     snapshot::{
         Snapshot, SnapshotSource, StagedGeneration, entries,
         staged::{check_room, read_header, take_place},
@@ -31,6 +33,8 @@ use crate::{
 /// Receives a copy, or the rest of one. All methods block. After an error, a new receiver continues from the last save.
 pub struct CopyReceiver {
     engine: Arc<Engine>,
+    /// The only database that may arrive, in a repair.
+    only: Option<DatabaseId>,
     /// The database whose chunks are arriving.
     intake: Option<(DatabaseId, Intake)>,
     /// The database whose backlog is being applied. It stays open between the steps, so that its compactions can finish.
@@ -40,6 +44,17 @@ pub struct CopyReceiver {
     syncs: DeferredSyncs,
     /// Dropped last, when nothing writes to the generation any more.
     place: StagingGuard,
+}
+
+/// The durable copy of one database, in the directory of the next generation.
+pub(in crate::snapshot) struct SingleCopy {
+    pub note: CheckpointDatabase,
+    pub keys: StagedKey,
+    /// Names the directory of the copy too.
+    pub backlog_files: BacklogFiles,
+    /// The copy has every section up to this entry.
+    pub through: u64,
+    _place: StagingGuard,
 }
 
 enum Intake {
@@ -60,6 +75,24 @@ impl CopyReceiver {
         Self::load(engine, take_place(engine)?)
     }
 
+    /// As [`Self::open`], for a copy of only the damaged database `id`. [`Repair::complete`](crate::Repair::complete) takes the last step.
+    ///
+    /// # Errors
+    /// As [`Self::open`]; `Busy` while this member needs a copy of all databases, which will repair this one too.
+    pub fn open_for_repair(engine: &Arc<Engine>, id: DatabaseId) -> Result<Self, StorageError> {
+        let mut receiver = Self { only: Some(id), ..Self::open(engine)? };
+        let others = BTreeSet::from_iter(receiver.databases.keys().copied().filter(|other| *other != id));
+        if !others.is_empty() && receiver.saved.through > engine.databases().published_index() {
+            return Err(StorageError::Busy("this member is receiving a copy of all databases"));
+        }
+        receiver.discard(&others)?;
+        Ok(receiver)
+    }
+
+    pub(in crate::snapshot) fn engine(&self) -> &Arc<Engine> {
+        &self.engine
+    }
+
     pub(super) fn load(engine: &Arc<Engine>, place: StagingGuard) -> Result<Self, StorageError> {
         let live = engine.databases();
         let saved = Record::read(live);
@@ -71,7 +104,16 @@ impl CopyReceiver {
         remove_unlisted(live, |name| listed.contains(name))?;
         let mut syncs = DeferredSyncs::default();
         syncs.begin_if_many(live, databases.len())?;
-        Ok(Self { engine: engine.clone(), intake: None, applying: None, databases, saved, syncs, place })
+        Ok(Self {
+            engine: engine.clone(),
+            only: None,
+            intake: None,
+            applying: None,
+            databases,
+            saved,
+            syncs,
+            place,
+        })
     }
 
     /// Carries out any step but the last.
@@ -122,12 +164,7 @@ impl CopyReceiver {
     /// The copy is not that state, or the disk fails.
     pub fn finish(mut self, header: &SnapshotHeader) -> Result<(Vote, Snapshot), StorageError> {
         let (vote, meta) = read_header(header)?;
-        let through = self.saved.through;
-        let is_beyond =
-            |database: &IncomingDatabase| database.writes_end().max(database.state.files_end) > through + 1;
-        if meta.last_log_id.map(|id| id.index) != Some(through) || self.databases.values().any(is_beyond) {
-            return Err(invalid("its databases are not those of its log id"));
-        }
+        self.check_position(&meta)?;
         let admin = self.databases.get(&ADMIN).filter(|_| self.partial().is_none());
         let admin =
             admin.ok_or_else(|| invalid("a database is incomplete"))?.open(self.engine.databases())?;
@@ -136,10 +173,7 @@ impl CopyReceiver {
             return Err(invalid("its databases or its members differ from those in its admin database"));
         }
         drop(admin);
-        self.save(CopySave { through, spent_ms: 0 })?;
-        ids.into_iter().try_for_each(|id| self.apply(id, u64::MAX))?;
-        self.applying = None;
-        self.save(CopySave { through, spent_ms: 0 })?;
+        self.apply_all()?;
 
         let mut staged = StagedGeneration::new(&self.engine, self.place);
         for database in self.databases.into_values() {
@@ -150,6 +184,56 @@ impl CopyReceiver {
             staged.keys.get_mut().get_or_insert_default().push(database.keys);
         }
         Ok((vote, Snapshot { meta, snapshot: SnapshotSource::Staged(Arc::new(staged)) }))
+    }
+
+    /// As [`Self::finish`], for the copy of a repair. No later attempt can continue that copy.
+    pub(in crate::snapshot) fn finish_single(
+        mut self,
+        header: &SnapshotHeader,
+    ) -> Result<SingleCopy, StorageError> {
+        self.check_position(&read_header(header)?.1)?;
+        if self.partial().is_some() {
+            return Err(invalid("a database is incomplete"));
+        }
+        self.apply_all()?;
+        let live = self.engine.databases();
+        // The repair adds files of its own to the directory, which the record must therefore stop listing.
+        Record::default().write(live)?;
+        let database = self.only.and_then(|id| self.databases.remove(&id));
+        let database = database.ok_or_else(|| invalid("its sender has dropped the database"))?;
+        if !database.state.damage.is_empty() {
+            live.remove_next_generation()?;
+            return Err(StorageError::DamagedImage(database.state.damage));
+        }
+        Ok(SingleCopy {
+            note: database.final_note(),
+            backlog_files: database.backlog_files(live),
+            keys: database.keys,
+            through: self.saved.through,
+            _place: self.place,
+        })
+    }
+
+    /// Checks that the saved databases are those after the last entry of `meta`.
+    fn check_position(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
+        let through = self.saved.through;
+        let is_beyond =
+            |database: &IncomingDatabase| database.writes_end().max(database.state.files_end) > through + 1;
+        if meta.last_log_id.map(|id| id.index) != Some(through) || self.databases.values().any(is_beyond) {
+            return Err(invalid("its databases are not those of its log id"));
+        }
+        Ok(())
+    }
+
+    /// Applies the rest of the backlogs that the receiver can apply, closes all databases, and saves the result.
+    fn apply_all(&mut self) -> Result<(), StorageError> {
+        let save = CopySave { through: self.saved.through, spent_ms: 0 };
+        self.save(save)?;
+        for id in Vec::from_iter(self.databases.keys().copied()) {
+            self.apply(id, u64::MAX)?;
+        }
+        self.applying = None;
+        self.save(save)
     }
 
     /// The database that lacks chunks.
@@ -171,6 +255,9 @@ impl CopyReceiver {
         if self.databases.contains_key(&id) || (has_chunks && self.intake.is_some()) {
             return Err(invalid("a database begins twice, or before the last one has ended"));
         }
+        if self.only.is_some_and(|only| only != id) {
+            return Err(invalid("its sender can't copy a single database: upgrade that member"));
+        }
         if state.tenant_id != 0 {
             live.check_takes_images()?;
         }
@@ -182,7 +269,7 @@ impl CopyReceiver {
         let mut database = IncomingDatabase::new(live, state, keys);
         self.syncs.begin_if_many(live, self.databases.len() + 1)?;
         // A tenant's database has no files before its first write.
-        if !has_chunks && !database.is_of_tenant() {
+        if !has_chunks && !database.stays_closed() {
             let _deferred = self.syncs.defer(&database)?;
             Intake::open(&self.engine, &database)?.finish(&self.engine, &mut database)?;
         }

@@ -9,8 +9,8 @@ use std::{
 use bytes::Bytes;
 use coffer_keyring::{DatabaseId, KeyOwner, planted};
 use coffer_proto::internal::v1::{
-    CopyAnswer, CopyApply, CopyChunk, CopyDiscard, CopySave, CopySections, CopyState, PartialCopy,
-    ReadExportRequest, SnapshotHeader, copy_step::Step,
+    CheckpointDatabase, CopiedDatabase, CopyAnswer, CopyApply, CopyBegin, CopyChunk, CopyDiscard, CopySave,
+    CopySections, CopyState, PartialCopy, ReadExportRequest, SnapshotHeader, copy_step::Step,
 };
 
 use super::{
@@ -19,8 +19,9 @@ use super::{
 };
 use crate::{
     Room,
-    engine::{ADMIN, Engine, SendingGuard, SourceSnapshotName},
+    engine::{ADMIN, DatabaseSlot, Engine, SendingGuard, SourceSnapshotName},
     error::StorageError,
+    instance::RepairStage,
     raft_types::{Vote, wire},
 };
 
@@ -35,6 +36,8 @@ const LONGEST_SAVE: Duration = Duration::from_mins(5);
 /// A leader waits for the former leader with a half-sent database as long as sending that half again would take, within these limits.
 const MIN_SOURCE_WAIT: Duration = Duration::from_secs(5);
 const MAX_SOURCE_WAIT: Duration = Duration::from_mins(10);
+
+const ADMIN_DAMAGED: &str = "this member's admin database is damaged";
 
 /// The way to the receiver of a copy, and to former leaders. All methods block, and fail with `Cancelled` once the link has ended.
 pub trait CopyLink {
@@ -56,6 +59,8 @@ pub trait CopyLink {
 pub struct CopySender {
     engine: Arc<Engine>,
     receiver: u64,
+    /// The only database to send, in a repair.
+    only: Option<DatabaseId>,
     /// The databases that the receiver has, or is receiving.
     copied: Positions,
     /// The sections up to this entry were sent.
@@ -153,13 +158,14 @@ impl CopySender {
         ends.fold(state.through, u64::max)
     }
 
-    /// Begins with the `state` that the member `receiver` has saved.
+    /// Begins with the `state` that the member `receiver` has saved. The copy has all databases, or `only` one for a repair.
     ///
     /// # Errors
     /// The link has ended, or the disk fails.
     pub fn begin(
         engine: &Arc<Engine>,
         receiver: u64,
+        only: Option<DatabaseId>,
         state: &CopyState,
         link: &mut impl CopyLink,
     ) -> Result<Self, StorageError> {
@@ -169,6 +175,7 @@ impl CopySender {
         let mut sender = Self {
             engine: engine.clone(),
             receiver,
+            only,
             copied: Positions::new(),
             through,
             current: None,
@@ -186,8 +193,11 @@ impl CopySender {
             let is_ahead = id.0 > through || position.writes_end.max(database.files_end) > published + 1;
             let is_dropped = databases.map().get(id).is_err();
             let later_bytes = database.note.unwrap_or_default().backlog.unwrap_or_default().bytes;
+            // This member may be able to read a database that an earlier sender could not.
+            let is_lost = database.tenant_id == 0 && !database.damage.is_empty();
             if is_ahead
                 || is_dropped
+                || is_lost
                 || database.partial.as_ref().is_some_and(|partial| !sender.resume(id, partial, later_bytes))
             {
                 unusable.insert(id);
@@ -234,7 +244,7 @@ impl CopySender {
             self.send_database(link, id)?;
         }
         loop {
-            let mut missing = Vec::from_iter(self.engine.databases().slots().iter().map(|slot| slot.id()));
+            let mut missing = Vec::from_iter(self.slots().iter().map(|slot| slot.id()));
             missing.retain(|id| *id != ADMIN && id.0 <= self.through && !self.copied.contains_key(id));
             if missing.is_empty() {
                 break;
@@ -266,12 +276,13 @@ impl CopySender {
     pub fn finish(mut self, link: &mut impl CopyLink, vote: &Vote) -> Result<CopyAnswer, StorageError> {
         let engine = self.engine.clone();
         let databases = engine.databases();
-        if databases.damage_record().damaged().contains_key(&ADMIN) {
-            return Err(StorageError::Busy("this member's admin database is damaged"));
+        if self.only.is_none() && databases.damage_record().cause().is_some() {
+            return Err(StorageError::Busy(ADMIN_DAMAGED));
         }
-        let (applied, live, (admin, begin)) = {
+        let (applied, live, admin) = {
             let _between_entries = databases.published_turn()?;
-            (databases.applied_state(), Position::of_all(databases), SourceSnapshot::of_admin(databases)?)
+            let admin = self.only.is_none().then(|| SourceSnapshot::of_admin(databases)).transpose()?;
+            (databases.applied_state(), Position::of_all(&self.slots()), admin)
         };
         let last = applied.log_id.ok_or(StorageError::Closed)?;
         // Planted: the copy is labelled with the last applied entry, but lacks the writes since its last sections.
@@ -288,12 +299,9 @@ impl CopySender {
         if self.copied != live {
             return Err(StorageError::Busy("a database must be sent again"));
         }
-        link.send(Step::Begin(begin))?;
-        let mut next = Some(Bytes::new());
-        while let Some(from) = next {
-            let chunk = admin.read(&from)?;
-            next = Some(chunk.next.clone()).filter(|next| !next.is_empty());
-            self.send(link, Step::Chunk(chunk))?;
+        if let Some((admin, begin)) = admin {
+            link.send(Step::Begin(begin))?;
+            self.send_admin(link, &admin)?;
         }
         let vote = wire::vote_to_pb(vote);
         let answer = link.call(Step::Finish(SnapshotHeader {
@@ -309,6 +317,49 @@ impl CopySender {
         }))?;
         engine.copies().end(self.receiver);
         Ok(answer)
+    }
+
+    /// The slots of the databases that belong into the copy.
+    fn slots(&self) -> Vec<Arc<DatabaseSlot>> {
+        let databases = self.engine.databases();
+        self.only.map_or_else(|| databases.slots(), |id| Vec::from_iter(databases.map().get(id)))
+    }
+
+    fn send_admin(&mut self, link: &mut impl CopyLink, admin: &SourceSnapshot) -> Result<(), StorageError> {
+        let mut next = Some(Bytes::new());
+        while let Some(from) = next {
+            let chunk = match admin.read(&from) {
+                Err(error) if error.is_corruption() && !self.engine.databases().is_closed() => {
+                    self.engine.databases().damage_record().note(&error);
+                    return Err(StorageError::Busy(ADMIN_DAMAGED));
+                }
+                chunk => chunk?,
+            };
+            next = Some(chunk.next.clone()).filter(|next| !next.is_empty());
+            self.send(link, Step::Chunk(chunk))?;
+        }
+        Ok(())
+    }
+
+    /// Announces a database without a tenant that neither this member nor its peers can read, so that the other databases are not
+    /// held up. The receiver gets no files, and counts the database as damaged too.
+    fn send_lost(
+        &mut self,
+        link: &mut impl CopyLink,
+        slot: &DatabaseSlot,
+        damage: String,
+    ) -> Result<(), StorageError> {
+        let writes_end = {
+            let _between_entries = self.engine.databases().published_turn()?;
+            slot.writes_end()
+        };
+        let closed_stats = Some(slot.note().closed_stats.unwrap_or_default());
+        let note =
+            CheckpointDatabase { database_id: slot.id().0, writes_end, closed_stats, ..Default::default() };
+        let database =
+            CopiedDatabase { note: Some(note), files_end: writes_end, damage, ..Default::default() };
+        self.copied.insert(slot.id(), Position::of_copy(&database));
+        link.send(Step::Begin(CopyBegin { database: Some(database), ..CopyBegin::default() }))
     }
 
     /// Takes a checkpoint if many of the `missing` databases of tenants have writes that only their memtables and the log have.
@@ -331,10 +382,20 @@ impl CopySender {
     fn send_database(&mut self, link: &mut impl CopyLink, id: DatabaseId) -> Result<bool, StorageError> {
         let engine = self.engine.clone();
         let databases = engine.databases();
-        // Another sender can add this database to what the receiver has saved.
-        if databases.damage_record().damaged().contains_key(&id) {
+        let slot = databases.map().get(id).ok();
+        // The files of a tenant's database need no key to be read, and travel as they are once their repair has failed.
+        let needs_healthy_files = |slot: &&Arc<DatabaseSlot>| slot.lock().is_none() || self.only.is_some();
+        if let Some(slot) = slot.as_ref().filter(needs_healthy_files)
+            && let Some(report) = slot.damage().report()
+        {
             self.discard(link, [id].into())?;
-            return Ok(false);
+            return match (self.only, report.stage) {
+                (Some(_), _) => {
+                    Err(StorageError::DamagedImage("this member has no healthy copy either".to_owned()))
+                }
+                (None, RepairStage::Failed) => self.send_lost(link, slot, report.cause).map(|()| true),
+                (None, RepairStage::Found | RepairStage::Isolated) => Ok(false),
+            };
         }
         let keys = || databases.keyring().versions(KeyOwner::Database(id));
         let keys_before = keys();
@@ -347,12 +408,16 @@ impl CopySender {
             Err(StorageError::Cancelled) => return Err(StorageError::Cancelled),
             Err(_) if databases.is_closed() => return Err(StorageError::Closed),
             Err(error) => {
-                // A drop deletes a source snapshot, and a rotation destroys its keys. Anything else is a fault of this
-                // member's disk.
+                // A drop deletes a source snapshot, and a rotation destroys its keys. Damage starts the database's repair.
+                // Anything else is a fault of this member's disk.
                 let is_explained = is_resumed
-                    || matches!(error, StorageError::Busy(_) | StorageError::DatabaseNotFound(_))
+                    || matches!(
+                        error,
+                        StorageError::Busy(_) | StorageError::Locked(_) | StorageError::DatabaseNotFound(_)
+                    )
                     || keys() != keys_before
-                    || !databases.source_snapshots().exists(name);
+                    || !databases.source_snapshots().exists(name)
+                    || slot.is_some_and(|slot| slot.absorbs(&error));
                 // The disk may be full, which must end no member.
                 if !is_explained && databases.space().measure() == Room::Enough {
                     return Err(error);
@@ -404,15 +469,16 @@ impl CopySender {
         let engine = self.engine.clone();
         let databases = engine.databases();
         let last = databases.published_index();
+        let only = self.only;
         let live = |id| {
             let slot = databases.map().get(id);
-            slot.ok().map(|slot| Position::of_slot(&slot))
+            slot.ok().filter(|_| only.is_none_or(|only| only == id)).map(|slot| Position::of_slot(&slot))
         };
         loop {
             if self.through < last && !self.send_entries(link, last, &live)? {
                 let (index, live) = {
                     let _between_entries = databases.published_turn()?;
-                    (databases.published_index(), Position::of_all(databases))
+                    (databases.published_index(), Position::of_all(&self.slots()))
                 };
                 tracing::info!(
                     peer = self.receiver,
@@ -543,7 +609,7 @@ impl CopySender {
     fn measure(&mut self) {
         self.total_bytes = 0;
         self.waiting_bytes = 0;
-        for slot in self.engine.databases().slots() {
+        for slot in self.slots() {
             let size = slot.size();
             self.total_bytes += size;
             if !self.copied.contains_key(&slot.id()) {

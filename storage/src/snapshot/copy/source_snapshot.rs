@@ -47,7 +47,7 @@ impl SourceSnapshot {
     /// methods do.
     ///
     /// # Errors
-    /// `DatabaseNotFound`; `Busy` while it is being repaired; the disk fails.
+    /// `DatabaseNotFound`; `Busy` or `Locked` while the database is being repaired; the disk fails.
     pub fn create(
         databases: &Databases,
         name: SourceSnapshotName,
@@ -71,7 +71,12 @@ impl SourceSnapshot {
                     database.tenant_id = image.tenant.0;
                     begin.image_head = image.head();
                 }
-                None => drop(images::link_files(databases, &slot, &dir, None)?),
+                None => {
+                    images::link_files(databases, &slot, &dir, None)?;
+                    // Checked last: if the damage was found meanwhile, the files may lack writes.
+                    databases.check_no_repair_marker(slot.id())?;
+                    slot.damage().check()?;
+                }
             }
             Self::open_dir(databases, &slot, dir)?
         };

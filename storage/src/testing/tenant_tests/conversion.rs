@@ -30,11 +30,11 @@ use crate::{
     },
 };
 
-fn converting() -> TenantRecord {
+pub(super) fn converting() -> TenantRecord {
     TenantRecord { is_converting: true, ..record(ACME.0, "acme", &["acme_*"]) }
 }
 
-fn conversion(database_id: u64) -> Action {
+pub(super) fn conversion(database_id: u64) -> Action {
     Action::ConvertDatabase(ConvertDatabase {
         name: "acme_shop".into(),
         database_id,

@@ -179,7 +179,7 @@ impl Set {
         self.steps_left = steps;
         let engine = self.node(leader).engine.clone();
         let result = self.call(Step::Start(RecordVote::default())).and_then(|first| {
-            let mut sender = CopySender::begin(&engine, RECEIVER, &first.state.unwrap(), self)?;
+            let mut sender = CopySender::begin(&engine, RECEIVER, None, &first.state.unwrap(), self)?;
             sender.send_databases(self)?;
             sender.finish(self, &Vote::new_committed(9, leader))
         });

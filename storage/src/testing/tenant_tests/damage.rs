@@ -1,5 +1,7 @@
 //! Damage takes one database of one member out of service, loses no write, and is repaired from a peer without the tenant's key.
 
+mod without_tenant;
+
 use std::assert_matches;
 use std::{path::PathBuf, sync::Arc};
 
@@ -11,13 +13,12 @@ use coffer_testkit::SimDisk;
 
 use super::{ACME, Owner, events, hashes, leader, replicate, revoke, travel::view, write};
 use crate::{
-    ImageRepair, RepairStage, StorageError, StorageOptions,
+    RepairStage, StorageError, StorageOptions,
     instance::opener::list,
-    send_image,
     testing::{
         TestNode,
         commands::{code, create_database, drop_database, insert},
-        copies::send_copy,
+        copies::{send_copy, stage_repair},
     },
 };
 
@@ -54,13 +55,6 @@ fn stages(node: &TestNode) -> Vec<RepairStage> {
     node.engine.repairs().damaged().into_iter().map(|database| database.report.stage).collect()
 }
 
-fn receive(from: &TestNode, to: &TestNode, database: u64) -> Result<ImageRepair, StorageError> {
-    let mut repair = ImageRepair::begin(&to.engine, DatabaseId(database))?;
-    let last = send_image(&from.engine, DatabaseId(database), |key, value| repair.put(key, value))?;
-    repair.finish(last)?;
-    Ok(repair)
-}
-
 /// A leader and a follower with the key, each with a table of the tenant's database.
 fn pair(dir: &std::path::Path) -> (TestNode, TestNode, Owner, u64) {
     let (mut leader, owner, database) = leader(dir);
@@ -91,7 +85,7 @@ fn a_scrub_finds_damage_in_every_kind_of_file_and_a_peer_repairs_it_while_nobody
         flip(&follower, database, part);
         scrub(&follower);
         assert_eq!(stages(&follower), [RepairStage::Found], "{part}");
-        assert!(receive(&leader, &follower, database).unwrap().install().unwrap());
+        assert!(stage_repair(&leader, &follower, database).unwrap().install().unwrap());
         scrub(&follower);
         assert_eq!(stages(&follower), [], "{part}");
         follower.crash();
@@ -120,7 +114,7 @@ fn a_missing_table_is_found_without_the_key_before_it_reaches_an_image() {
             _ => assert!(matches!(view(&follower).with_images(), Err(StorageError::Busy(_)))),
         }
         assert_eq!(stages(&follower), [RepairStage::Found], "{finder}, restarts: {restarts}");
-        assert!(receive(&leader, &follower, database).unwrap().install().unwrap());
+        assert!(stage_repair(&leader, &follower, database).unwrap().install().unwrap());
         owner.grant(&follower);
         assert_eq!(hashes(&follower, database), expected);
     }
@@ -169,7 +163,7 @@ fn a_write_that_meets_damage_stops_no_member_and_is_there_after_the_repair() {
 
     // The image is ahead of the follower at first, and behind it in the end.
     write(&mut leader, database, 3);
-    let mut repair = receive(&leader, &follower, database).unwrap();
+    let mut repair = stage_repair(&leader, &follower, database).unwrap();
     assert!(!repair.install().unwrap());
     write(&mut leader, database, 4);
     replicate(&leader, &mut follower);
@@ -195,7 +189,7 @@ fn without_a_peer_the_backlog_keeps_the_writes_that_were_only_in_memory() {
     assert_matches!(reader.check_open(), Err(StorageError::Locked(_)));
     assert!(follower.engine.databases().checkpoint().unwrap());
     assert!(
-        !receive(&leader, &follower, database).unwrap().install().unwrap(),
+        !stage_repair(&leader, &follower, database).unwrap().install().unwrap(),
         "a reader has the files open"
     );
     drop(reader);
@@ -236,8 +230,8 @@ fn no_damage_is_sent_until_the_repair_has_failed_and_then_the_receiver_knows_it(
     let third = TestNode::open(dir.path(), 3);
     send_copy(&leader, &third);
     assert_eq!(stages(&third), [RepairStage::Isolated]);
-    assert!(matches!(receive(&leader, &third, database), Err(StorageError::DamagedImage(_))));
-    assert!(receive(&follower, &third, database).unwrap().install().unwrap());
+    assert!(matches!(stage_repair(&leader, &third, database), Err(StorageError::DamagedImage(_))));
+    assert!(stage_repair(&follower, &third, database).unwrap().install().unwrap());
 
     assert_eq!(code(&leader.run(drop_database("acme_shop", database))), 0);
     assert_eq!(stages(&leader), []);
@@ -267,7 +261,7 @@ fn a_power_failure_at_any_sync_of_a_repair_leaves_the_database_whole_or_known_as
         node.engine.databases().checkpoint().unwrap();
         flip(&node, database, ".sst");
         scrub(&node);
-        let mut repair = receive(&leader, &node, database).unwrap();
+        let mut repair = stage_repair(&leader, &node, database).unwrap();
         disk.cut_power_at_sync(disk.sync_count() + number, number % 2 == 1);
         let done = repair.install();
         let was_cut = disk.is_off();
@@ -278,7 +272,7 @@ fn a_power_failure_at_any_sync_of_a_repair_leaves_the_database_whole_or_known_as
         let node = open(&disk.power_loss(number));
         scrub(&node);
         if !stages(&node).is_empty() {
-            assert!(was_cut && receive(&leader, &node, database).unwrap().install().unwrap());
+            assert!(was_cut && stage_repair(&leader, &node, database).unwrap().install().unwrap());
         }
         owner.grant(&node);
         assert_eq!(hashes(&node, database), expected, "{number}");

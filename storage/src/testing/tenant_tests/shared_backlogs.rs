@@ -396,16 +396,14 @@ fn a_damaged_shared_file_is_found_and_stops_no_checkpoint() {
     {
         engine.repairs().scrub(&file);
     }
-    assert_eq!(Vec::from_iter(engine.repairs().damaged().iter().map(|one| one.id.0)), [pair.of_tenant[1]]);
-    assert_eq!(
-        Vec::from_iter(engine.databases().damage_record().damaged().into_keys()),
-        [DatabaseId(pair.plain[1])]
-    );
+    let damaged =
+        std::collections::BTreeSet::from_iter(engine.repairs().damaged().iter().map(|one| one.id.0));
+    assert_eq!(damaged, [pair.of_tenant[1], pair.plain[1]].into());
     pair.write_all(2);
     checkpoint(&pair.follower.node);
     assert!(pair.follower.node.log.failed().borrow().is_none());
     assert_eq!(hashes(&pair.follower.node, pair.of_tenant[1]), Err(ErrorCode::TenantKeyUnavailable.number()));
-    assert!(engine.databases().instance(DatabaseId(pair.plain[1])).is_err_and(|error| error.is_corruption()));
+    assert_eq!(hashes(&pair.follower.node, pair.plain[1]), Err(ErrorCode::NotPrimaryOrSecondary.number()));
 
     pair.restart_follower();
     for database in healed {

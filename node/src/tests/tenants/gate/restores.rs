@@ -1,5 +1,7 @@
 //! What the switch of a restore does to writes that have begun before it.
 
+use std::time::Instant;
+
 use bson::{Document, doc};
 use coffer_client::tenants::{RestoreTenantRequest, TenantDetails};
 use coffer_proto::message;
@@ -7,9 +9,9 @@ use coffer_proto::v1::RestoreTarget;
 use coffer_proto::v1::restore_target::Target;
 
 use super::{RESTORED, Tenancy, begin, code_of, commit, within};
-use crate::tests::mongo::Wire;
-use crate::tests::tenants::{insert, operator, ship_log, until_details};
-use crate::tests::until;
+use crate::tests::mongo::{Wire, session};
+use crate::tests::tenants::{eventually, insert, operator, ship_log, until_details};
+use crate::tests::{TIMEOUT, until};
 
 /// So many documents that a write of all of them needs several entries.
 const DOCUMENTS: i32 = 12_000;
@@ -147,5 +149,50 @@ async fn only_a_restore_in_place_ends_the_transactions_of_its_tenant() {
         let reply = tenancy.wire.run(within(id, insert_in(database))).await;
         assert_eq!((code_of(&reply), reply.get("errorLabels")), (RESTORED, None), "{database}");
     }
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_member_refuses_the_retry_of_a_write_that_a_restore_has_interrupted() {
+    let (mut tenancy, _) = start().await;
+    tenancy.wire.ok(insert_into("updated", documents())).await;
+    let moment = ship_log(&tenancy.client).await;
+    let update = |id: i32| doc! { "q": { "_id": id }, "u": { "$inc": { "n": 1 } } };
+    let updates = Vec::from_iter((0..DOCUMENTS).map(update));
+    let retryable = doc! { "update": "updated", "updates": updates, "lsid": session(2), "txnNumber": 1_i64, "$db": "acme_shop" };
+
+    // The lock of this transaction stops the update at its last document.
+    begin(&mut tenancy.wire, 1, increment("updated", doc! { "_id": LAST })).await;
+    let mut first_attempt = tenancy.send(retryable.clone()).await;
+    until("the first parts", || async { tenancy.count("updated", doc! { "n": 1 }).await > 0 }).await;
+    tenancy.restore(moment, "").await;
+    assert_eq!(commit(&mut tenancy.wire, 1).await, RESTORED);
+    assert_eq!(code_of(&first_attempt.receive().await.unwrap().1), RESTORED);
+
+    // After this checkpoint, the start doesn't apply the switch again.
+    tenancy.member().serving().engine.databases().last_checkpoint(Instant::now() + TIMEOUT).unwrap();
+    tenancy.set.kill(1);
+    tenancy.set.start_member(1).await;
+    let unchanged = doc! { "count": "updated", "query": { "n": 0 } };
+    eventually(async || tenancy.client.database("acme_shop").run_command(&unchanged).await).await;
+    let reply = Wire::open(&tenancy.member().address).await.run(retryable).await;
+    assert_eq!(code_of(&reply), RESTORED, "{reply}");
+    assert_eq!(tenancy.count("updated", doc! { "n": 0 }).await, DOCUMENTS);
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_entries_of_an_oplog_are_not_applied_across_a_restore() {
+    let (mut tenancy, moment) = start().await;
+    let entry = |id: i32| doc! { "op": "i", "ns": "acme_shop.c", "o": { "_id": id } };
+    // The lock of this transaction stops the command at its second entry.
+    begin(&mut tenancy.wire, 1, insert_into("c", vec![doc! { "_id": 3 }])).await;
+    let mut replay = Wire::open(&tenancy.member().address).await;
+    replay.send(0, doc! { "applyOps": [entry(2), entry(3), entry(4)], "$db": "admin" }).await.unwrap();
+    until("the first entry", || async { tenancy.count("c", doc! {}).await == 2 }).await;
+    tenancy.restore(moment, "").await;
+    assert_eq!(commit(&mut tenancy.wire, 1).await, RESTORED);
+    assert_eq!(code_of(&replay.receive().await.unwrap().1), RESTORED);
+    assert_eq!(tenancy.count("c", doc! {}).await, 1);
     tenancy.set.stop().await;
 }

@@ -26,9 +26,9 @@ use rand_chacha::ChaCha8Rng;
 
 use self::run::Run;
 use self::steps::Action::{
-    self, Attest, CancelErasure, ChangeStore, Erase, EraseDuringRestore, ForgetStore, OrderErasure,
-    PrepareUniqueIndex, Recover, RecoverFromSnapshot, Remove, ReplaceMember, Restore, RestoreWholeSet,
-    Return, SetKey, SignUp, TakeSnapshot, ToggleSuspension, Write,
+    self, Attest, CancelErasure, ChangeStore, Damage, Erase, EraseDuringRestore, ForgetStore, Fork,
+    OrderErasure, PrepareUniqueIndex, Recover, RecoverFromSnapshot, Remove, ReplaceMember, Restore,
+    RestoreWholeSet, Return, SetKey, SignUp, TakeSnapshot, ToggleSuspension, Write,
 };
 use self::steps::Step;
 
@@ -83,6 +83,19 @@ const SNAPSHOTS: &[Action] = &[
     Attest,
     RecoverFromSnapshot,
     RecoverFromSnapshot,
+    RecoverFromSnapshot,
+];
+const LAST_RESORTS: &[Action] = &[
+    SignUp,
+    Write,
+    Restore,
+    Erase,
+    Attest,
+    ForgetStore,
+    Damage,
+    Damage,
+    Fork,
+    TakeSnapshot,
     RecoverFromSnapshot,
 ];
 const EVERYTHING: &[Action] = &[
@@ -152,6 +165,27 @@ async fn promises_hold_through_recoveries_from_snapshots() {
     run_steps(seeds::given().unwrap_or(SNAPSHOTS_SEED), SNAPSHOTS, 14).await;
 }
 
+/// Takes each of these `actions` once, in their order, after two sign-ups.
+async fn run_in_order(actions: &[Action]) {
+    let mut rng = ChaCha8Rng::seed_from_u64(FIXED_SEED);
+    let mut run = Box::pin(Run::start()).await;
+    for action in [SignUp, SignUp].iter().chain(actions) {
+        let step = Step::draw(&mut rng, &[*action], &run.model);
+        Box::pin(run.take(&step)).await;
+    }
+    Box::pin(run.finish()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_through_damage_and_a_fork() {
+    run_in_order(&[Damage, Fork, Damage, Write, Restore, Erase]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promises_hold_through_a_recovery_from_before_a_move_of_the_store() {
+    run_in_order(&[TakeSnapshot, ChangeStore, Write, Erase, RecoverFromSnapshot]).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promises_hold_through_all_kinds_of_steps() {
     run_fixed_seed(EVERYTHING, 20).await;
@@ -164,7 +198,7 @@ async fn random_lives_keep_all_promises() {
     let minutes =
         std::env::var(MINUTES_VARIABLE).map_or(20, |text| text.parse().expect("a number of minutes"));
     let end = Instant::now() + Duration::from_mins(minutes);
-    let mixes = [EVERYTHING, PLACES, EVERYTHING, REMOVALS, EVERYTHING, SNAPSHOTS, EVERYTHING, RESTORES];
+    let mixes = [EVERYTHING, PLACES, EVERYTHING, REMOVALS, EVERYTHING, SNAPSHOTS, LAST_RESORTS, RESTORES];
     loop {
         let seed = seeds::given().unwrap_or_else(|| rand::random_range(0..1 << 40));
         run_steps(seed, mixes[seed as usize % mixes.len()], 30).await;
@@ -201,4 +235,19 @@ fn a_write_after_a_removal_is_found() {
 #[test]
 fn a_restore_that_fails_on_duplicates_is_found() {
     assert_found("restore-indexes-first", "promises_hold_through_restores", checks::FAILED_RESTORE);
+}
+
+#[test]
+fn a_recovery_that_ignores_a_move_of_the_store_is_found() {
+    let test = "promises_hold_through_a_recovery_from_before_a_move_of_the_store";
+    assert_found("recovery-ignores-moved-store", test, checks::LOST_WRITE);
+}
+
+#[test]
+fn a_comparison_of_ids_across_a_fork_is_found() {
+    assert_found(
+        "ids-across-forks",
+        "promises_hold_through_damage_and_a_fork",
+        super::forks::FOREIGN_DATABASE,
+    );
 }

@@ -21,6 +21,7 @@ use super::state::{Data, Erasure, Model, Presence, Tenant, VolumeSnapshot};
 use super::steps::{Action, Step};
 use crate::exit::Exit;
 use crate::tests::tenants::decryptor::{Place, Traces};
+use crate::tests::tenants::forks::LostHistory;
 use crate::tests::tenants::operator::{self, Receipt};
 use crate::tests::tenants::{
     eventually, kill_and_restart, set_rule, set_with_quick_elections, ship_log, until_details,
@@ -189,11 +190,7 @@ impl Run {
                 self.model.has_unattested_places = true;
                 self.reconnect();
             }
-            Action::ChangeStore => {
-                self.model.former_stores.push(self.model.store);
-                self.model.store += 1;
-                operator::set_store(&self.set, &store_name(self.model.store)).await;
-            }
+            Action::ChangeStore => self.change_store().await,
             Action::ForgetStore => {
                 let store = store_name(self.model.forget_store());
                 operator::forget_store(&self.set, &store).await;
@@ -216,7 +213,8 @@ impl Run {
                 // A recovery may lose the writes that neither the survivor nor the backups have.
                 self.set.applied_everywhere(ship_log(client).await).await;
                 self.abandoned.extend(operator::lost_places(&self.set));
-                self.recover(survivor).await;
+                self.recover(survivor, &[]).await;
+                self.add_two_members().await;
             }
             Action::TakeSnapshot => {
                 self.set.applied_everywhere(ship_log(client).await).await;
@@ -224,7 +222,49 @@ impl Run {
                 self.model.volume_snapshot = Some(VolumeSnapshot { member, store: self.model.store });
             }
             Action::RecoverFromSnapshot => self.recover_from_snapshot(step).await,
+            Action::Fork => Box::pin(self.fork(step)).await,
+            Action::Damage => self.damage(step).await,
         }
+    }
+
+    async fn change_store(&mut self) {
+        self.model.former_stores.push(self.model.store);
+        self.model.store += 1;
+        operator::set_store(&self.set, &store_name(self.model.store)).await;
+    }
+
+    async fn fork(&mut self, step: &Step) {
+        let survivor = self.member_at(step.choice);
+        self.abandoned.extend(operator::lost_places(&self.set));
+        let lost = LostHistory::write(&mut self.set, survivor).await;
+        self.recover(survivor, &["--without-backups"]).await;
+        lost.check_restore(&self.set, &step.tenant, data::databases(&step.tenant).len() as u32).await;
+        // The former store has the lost history, to which the recovered replica set adds nothing.
+        self.change_store().await;
+        // A log index would name a moment of either history.
+        self.model.moments.clear();
+        self.model.add_moment(ship_log(&self.operator).await);
+        self.add_two_members().await;
+    }
+
+    async fn damage(&mut self, step: &Step) {
+        let id = self.member_at(step.choice);
+        self.set.applied_everywhere(ship_log(&self.operator).await).await;
+        let serving = self.set.member(id).serving();
+        let database =
+            serving.engine.databases().id(&data::databases(&step.tenant)[step.choice % 2]).unwrap();
+        let file = format!("data/{}/{:016x}/CURRENT", serving.keyring.generation().0, database.0);
+        drop(serving);
+        self.set.kill(id);
+        std::fs::write(self.set.data_dir(id).join(file), "damaged").unwrap();
+        let member = self.set.start_member(id).await;
+        eventually(async || {
+            let engine = &member.serving().engine;
+            engine.catalogs().list_collections(database)?;
+            ensure!(engine.repairs().damaged().is_empty(), "the repair goes on");
+            Ok(())
+        })
+        .await;
     }
 
     /// The places for which a cleanup may wait until the operator's next attestation.
@@ -378,14 +418,19 @@ impl Run {
         self.set.revert_to_volume_snapshot(member);
         // The earlier receipts were about the directory that the snapshot has replaced.
         self.receipts.clear();
-        self.recover(member).await;
+        self.recover(member, &[]).await;
+        self.add_two_members().await;
     }
 
-    async fn recover(&mut self, survivor: u64) {
+    async fn recover(&mut self, survivor: u64, options: &[&str]) {
         self.model.volume_snapshot = None;
         self.abandoned.remove(&Place::Member(self.set.cluster.clone(), survivor));
         self.model.has_unattested_places = true;
-        self.set.recover_from(survivor, &[]).await;
+        self.set.recover_from(survivor, options).await;
+        self.reconnect();
+    }
+
+    async fn add_two_members(&mut self) {
         for _ in 0..2 {
             operator::add_member(&mut self.set).await;
         }

@@ -51,6 +51,10 @@ pub(super) enum Action {
     TakeSnapshot,
     /// Loses all members, and recovers from the snapshot. If the backups have moved since, follows the advice to restore them.
     RecoverFromSnapshot,
+    /// Recovers from a member that has missed the creation of databases, without the backups, and restores the tenant to that lost history.
+    Fork,
+    /// Damages one of the tenant's databases on a member, and waits for its repair.
+    Damage,
 }
 
 #[derive(Clone, Debug)]
@@ -110,6 +114,7 @@ impl Step {
             Action::RestoreWholeSet
             | Action::Recover
             | Action::RecoverFromSnapshot
+            | Action::Fork
             | Action::SignUp
             | Action::Write
             | Action::PrepareUniqueIndex => None,
@@ -138,7 +143,9 @@ fn subjects(action: Action, model: &Model) -> Vec<String> {
     let unerased = model.names(|tenant| tenant.erasure != Erasure::Done);
     match action {
         Action::SignUp => only_if(unerased.len() < MAX_TENANTS, format!("t{}", model.sign_ups)),
-        Action::Write => model.names(Tenant::is_serving),
+        Action::Write | Action::Damage => model.names(Tenant::is_serving),
+        Action::Fork if model.former_stores.len() < MAX_FORMER_STORES => model.names(Tenant::is_serving),
+        Action::Fork => Vec::new(),
         Action::PrepareUniqueIndex => {
             model.names(|tenant| tenant.is_serving() && !tenant.data.has_prepared_index)
         }

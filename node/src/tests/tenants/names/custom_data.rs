@@ -82,3 +82,43 @@ async fn custom_data(client: &Client, name: &str) -> Option<Document> {
     let user = reply.get_array("users").unwrap().first()?.as_document().unwrap();
     user.get_document("customData").ok().cloned()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_destroys_the_names_of_its_collections_in_roles_and_spares_those_of_others() {
+    let (mut set, client) = start_with_backups().await;
+    set_rule(&client).await;
+    for tenant in ["acme", "globex"] {
+        insert(&client, &format!("{tenant}_shop"), vec![doc! {}]).await;
+    }
+    let create_role = async |name: &str, tenants: &[&str]| {
+        let privilege = |tenant: &&str| {
+            let resource =
+                doc! { "db": format!("{tenant}_shop"), "collection": format!("plans_of_{tenant}") };
+            doc! { "resource": resource, "actions": ["find"] }
+        };
+        let command = doc! { "createRole": name, "privileges": Vec::from_iter(tenants.iter().map(privilege)), "roles": [] };
+        client.database("admin").run_command(&command).await.unwrap();
+    };
+    create_role("saved", &["acme"]).await;
+    let job = eventually(async || client.backups().start(StartBackupRequest::default()).await).await;
+    eventually(async || match client.backups().show().await {
+        Ok(status) if status.newest.as_ref().is_some_and(|newest| newest.id >= job.id) => Ok(()),
+        other => Err(other),
+    })
+    .await;
+    create_role("shipped", &["acme", "globex"]).await;
+    ship_log(&client).await;
+    assert_eq!(users_with_objects(&set), 2);
+
+    eventually(async || client.tenants().erase("acme", Some(0)).await).await;
+    until_details(&client, "acme", is_erased).await;
+    let end = ship_log(&client).await;
+    assert_eq!(users_with_objects(&set), 1);
+    assert!(!read_backups(&set).await.show("plans_of_acme").unwrap());
+
+    let client = restore_whole_set(&mut set, "store", end).await;
+    let roles = doc! { "rolesInfo": 1, "showPrivileges": true };
+    let roles = eventually(async || client.database("admin").run_command(&roles).await).await.to_string();
+    assert!(roles.contains("plans_of_globex") && !roles.contains("plans_of_acme"), "{roles}");
+    set.stop().await;
+}

@@ -94,7 +94,7 @@ async fn a_member_reports_no_shredding_while_a_scratch_directory_has_the_erased_
     let owner = serving.engine.databases().tenant_of(database);
     // Stands for work that is slow to notice its cancellation.
     let stuck = member.keys.scratch.register(|| {});
-    let admit = || stuck.admit(database, owner, || serving.engine.system().tenants()).unwrap();
+    let admit = || stuck.admit(Some(database), owner, || serving.engine.system().tenants()).unwrap();
     assert!(admit());
 
     client.tenants().erase("acme", Some(0)).await.unwrap();

@@ -1,6 +1,7 @@
-//! Restores and exports of one tenant.
+//! Restores and exports of one tenant, and restores of single databases.
 
 mod copies;
+mod databases;
 mod erasure;
 mod exports;
 mod indexes;
@@ -95,7 +96,12 @@ async fn pause_restore(set: &ReplicaSet, log_index: u64, point: PausePoint, pass
 }
 
 /// Starts `coffer restore` of a database, and returns the id of the job.
-async fn order_database(client: &Client, log_index: u64, database: &str, to_database: &str) -> u64 {
+pub(in crate::tests) async fn order_database(
+    client: &Client,
+    log_index: u64,
+    database: &str,
+    to_database: &str,
+) -> u64 {
     let request = StartRestoreRequest {
         database: database.to_owned(),
         to_database: to_database.to_owned(),
@@ -106,7 +112,7 @@ async fn order_database(client: &Client, log_index: u64, database: &str, to_data
 }
 
 /// Waits for the end of the restore `id` of a database.
-async fn database_outcome(client: &Client, id: u64) -> RestoreJob {
+pub(in crate::tests) async fn database_outcome(client: &Client, id: u64) -> RestoreJob {
     eventually(async || {
         let jobs = client.backups().show().await.unwrap().restores;
         jobs.into_iter().find(|job| job.id == id && job.finished_ms != 0).ok_or("the restore is running")

@@ -1,23 +1,32 @@
-//! Keeps this member's databases healthy: scrubs the files of all databases, and repairs tenants' databases from peers.
-//! Neither job needs a tenant's key, so idle and locked tenants are covered too.
+//! Keeps this member's databases healthy: scrubs the files of all databases, and repairs damaged ones from peers, except for the admin
+//! database. Neither job needs a tenant's key, so idle and locked tenants are covered too.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::help::HelpCode;
 use coffer_replica::Serving;
 use coffer_replica::help::hint;
 use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
 use coffer_replica::scheduler::{Rounds, Turn, Work, WorkKind};
+use coffer_replica::transport::request_repair;
 use coffer_storage::{DamagedDatabase, Engine, ScrubFile};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use super::image_transfer::repair_from;
-use super::{SCRUBBED_BYTES, TENANT_REPAIRS, store};
 use crate::Keys;
+use crate::tenants::store;
+
+/// Attempts to repair a tenant's database from peers; label `outcome` (`repaired`, `failed`).
+pub const TENANT_REPAIRS: &str = "coffer_tenant_repairs_total";
+
+/// As [`TENANT_REPAIRS`], for the databases without a tenant.
+pub const DATABASE_REPAIRS: &str = "coffer_database_repairs_total";
+
+/// Bytes of files that the scrub has read.
+pub const SCRUBBED_BYTES: &str = "coffer_scrubbed_bytes_total";
 
 /// The first pause between two attempts to repair a database. The pause doubles with each attempt, up to `MAX_PAUSE`.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
@@ -54,7 +63,7 @@ pub fn keep_healthy(jobs: &Jobs, keys: &Arc<Keys>, serving: &Arc<Serving>, polic
         serving.scheduler.start(jobs, WorkKind::Scrub, scrub);
     }
     // A step transfers a whole database.
-    let job = Job::new("tenant_repairs")
+    let job = Job::new("repairs")
         .wake_when(serving.engine.clone(), |engine| Box::pin(async { engine.repairs().changed().await }))
         .stuck_after(Duration::from_hours(24));
     let repairer = Repairer { keys: keys.clone(), serving: serving.clone(), history: HashMap::new() };
@@ -140,14 +149,16 @@ impl Repairer {
 async fn attempt(keys: &Keys, serving: &Arc<Serving>, database: &DamagedDatabase, earlier: u32) {
     let DamagedDatabase { id, tenant, report } = database;
     let id = *id;
-    // Wake the tenant, because only an awake tenant's alerts are updated.
-    serving.engine.tenants().want(*tenant);
-    let records = store::read(serving).unwrap_or_default();
-    let name = records.all().find(|(record, _)| record.id == tenant.0).map_or("", |(record, _)| &record.name);
+    let name = tenant.map(|tenant| wake_tenant(serving, tenant));
+    let audit = |text: String| name.iter().for_each(|name| store::audit(keys, name, text.clone()));
+    let (help, attempts) = match tenant {
+        Some(_) => (HelpCode::TenantStuck, TENANT_REPAIRS),
+        None => (HelpCode::DatabaseDamaged, DATABASE_REPAIRS),
+    };
+    let tenant = name.as_deref();
     if earlier == 0 {
-        let help = hint(Some(HelpCode::TenantStuck));
-        tracing::error!(tenant = name, database = %id, error = report.cause, help, "a tenant's database is damaged");
-        store::audit(keys, name, format!("this member's copy of the database #{} is damaged", id.0));
+        tracing::error!(tenant, database = %id, error = report.cause, help = hint(Some(help)), "a database is damaged");
+        audit(format!("this member's copy of the database #{} is damaged", id.0));
     }
     // A cause such as a full disk may have passed, and opening the files again is cheaper than a transfer.
     if !report.is_corruption && earlier.is_multiple_of(2) {
@@ -159,23 +170,25 @@ async fn attempt(keys: &Keys, serving: &Arc<Serving>, database: &DamagedDatabase
     let first = (earlier as usize / 2).checked_rem(peers.len()).unwrap_or(0);
     peers.rotate_left(first);
     for peer in peers {
-        match repair_from(&keys.member, serving, id, peer).await {
+        match request_repair(&keys.member, peer, &serving.engine, id).await {
             Ok(()) => {
-                metrics::counter!(TENANT_REPAIRS, "outcome" => "repaired").increment(1);
-                tracing::info!(tenant = name, database = %id, peer, "repaired a tenant's database");
-                return store::audit(
-                    keys,
-                    name,
-                    format!("repaired the database #{} from member {peer}", id.0),
-                );
+                metrics::counter!(attempts, "outcome" => "repaired").increment(1);
+                tracing::info!(tenant, database = %id, peer, "repaired a database");
+                return audit(format!("repaired the database #{} from member {peer}", id.0));
             }
-            Err(why) => {
-                tracing::warn!(tenant = name, database = %id, peer, why, "a peer supplies no healthy copy")
-            }
+            Err(why) => tracing::warn!(tenant, database = %id, peer, why, "a peer supplies no healthy copy"),
         }
     }
-    metrics::counter!(TENANT_REPAIRS, "outcome" => "failed").increment(1);
+    metrics::counter!(attempts, "outcome" => "failed").increment(1);
     serving.engine.repairs().give_up(id);
+}
+
+/// Wakes `tenant`, because only an awake tenant's alerts are updated, and returns the tenant's name.
+fn wake_tenant(serving: &Serving, tenant: TenantId) -> String {
+    serving.engine.tenants().want(tenant);
+    let records = store::read(serving).unwrap_or_default();
+    let found = records.all().find(|(record, _)| record.id == tenant.0);
+    found.map(|(record, _)| record.name.clone()).unwrap_or_default()
 }
 
 /// Runs `work` on a blocking thread. Returns the default value if the work panics or the runtime is shutting down.
