@@ -98,12 +98,12 @@ pub struct RecoverArgs {
     /// Makes the survivor the only member. The other members can never rejoin.
     #[arg(long)]
     pub make_new_set: bool,
-    /// Ignores the backups, whose log is otherwise used if it is further than the survivor's.
+    /// Gives up the writes that only the backups have. The tenants' later erasures and keys are still taken from there, if possible.
     #[arg(long)]
     pub without_backups: bool,
     /// A store of backups that the survivor doesn't know, or can't reach as it remembers: s3://BUCKET/PATH, gs://BUCKET/PATH,
     /// `https://ACCOUNT.blob.core.windows.net/CONTAINER/PATH`, or a directory.
-    #[arg(long, value_name = "URL", conflicts_with = "without_backups")]
+    #[arg(long, value_name = "URL")]
     pub from: Option<String>,
     /// How that store and the keys of later backups are reached.
     #[command(flatten)]
