@@ -211,6 +211,9 @@ fn a_copy_waits_for_the_repair_and_after_its_failure_the_receiver_knows_of_the_l
     let dir = tempfile::tempdir().unwrap();
     let Pair { leader, follower, shop, other } = Pair::new(dir.path());
     let third = TestNode::open(dir.path(), 3);
+    // The restart empties the cache, which has the blocks as they were written.
+    leader.crash();
+    let leader = TestNode::open(dir.path(), 1);
     flip(&leader, shop, ".sst");
     assert_matches!(stage_copy(&leader.engine, &third.engine).err(), Some(StorageError::Busy(_)));
     assert_eq!(stages(&leader), [RepairStage::Found]);
