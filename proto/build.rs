@@ -47,7 +47,7 @@ const JSON: [&str; 4] =
     [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
 
 /// Public messages that were added after release 0.2.0. They can gain fields without breaking the driver's users.
-const NON_EXHAUSTIVE: [&str; 34] = [
+const NON_EXHAUSTIVE: [&str; 44] = [
     ".coffer.v1.AttestKeyPlaceRequest",
     ".coffer.v1.Attestation",
     ".coffer.v1.BackgroundJob",
@@ -56,6 +56,8 @@ const NON_EXHAUSTIVE: [&str; 34] = [
     ".coffer.v1.CheckRetirementResponse",
     ".coffer.v1.ConfirmTimeRequest",
     ".coffer.v1.ConfirmTimeResponse",
+    ".coffer.v1.DescribeMembersRequest",
+    ".coffer.v1.DescribeMembersResponse",
     ".coffer.v1.DescribeTenantsRequest",
     ".coffer.v1.DescribeTenantsResponse",
     ".coffer.v1.EraseTenantRequest",
@@ -71,10 +73,18 @@ const NON_EXHAUSTIVE: [&str; 34] = [
     ".coffer.v1.MatchDatabasesRequest",
     ".coffer.v1.MatchDatabasesResponse",
     ".coffer.v1.MemberCleanup",
+    ".coffer.v1.MemberDetails",
     ".coffer.v1.NamedTenant",
+    ".coffer.v1.RehearseTakeoverRequest",
+    ".coffer.v1.RehearseTakeoverResponse",
     ".coffer.v1.RestoreTenantRequest",
     ".coffer.v1.SetMemberAddressesRequest",
     ".coffer.v1.SetMemberAddressesResponse",
+    ".coffer.v1.SetMemberTagsRequest",
+    ".coffer.v1.SetMemberTagsResponse",
+    ".coffer.v1.SwitchOverRequest",
+    ".coffer.v1.SwitchOverResponse",
+    ".coffer.v1.TakeoverCheck",
     ".coffer.v1.TenantCleanup",
     ".coffer.v1.TenantDetails",
     ".coffer.v1.TenantErasure",

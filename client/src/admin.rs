@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::v1::admin_client::AdminClient;
 use coffer_proto::v1::{
-    AddMemberRequest, ConfirmTimeRequest, ConfirmTimeResponse, FinishUpgradeRequest, FinishUpgradeResponse,
-    KeysRequest, KeysResponse, ListJobsRequest, ListJobsResponse, Member, PromoteMemberRequest,
-    RemoveMemberRequest, SetMemberAddressesRequest, StateHashRequest, StateHashResponse, StatusResponse,
-    TransferLeaderRequest,
+    AddMemberRequest, ConfirmTimeRequest, ConfirmTimeResponse, DescribeMembersRequest, FinishUpgradeRequest,
+    FinishUpgradeResponse, KeysRequest, KeysResponse, ListJobsRequest, ListJobsResponse, Member,
+    MemberDetails, PromoteMemberRequest, RehearseTakeoverRequest, RehearseTakeoverResponse,
+    RemoveMemberRequest, SetMemberAddressesRequest, SetMemberTagsRequest, StateHashRequest,
+    StateHashResponse, StatusResponse, SwitchOverRequest, TransferLeaderRequest,
 };
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use futures::future::join_all;
@@ -228,6 +229,61 @@ impl Admin {
             .lead(request, |mut client, request| async move { client.set_member_addresses(request).await })
             .await?;
         Ok(answer.members)
+    }
+
+    /// Replaces the tags of the member `id`, given as pairs of a name and a value. Returns all members.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a name is repeated. [`Error::Refused`] says why the change is not possible.
+    pub async fn set_member_tags(&self, id: u64, tags: &[(String, String)]) -> Result<Vec<MemberDetails>> {
+        let request =
+            coffer_proto::message!(SetMemberTagsRequest { id, tags: tags.iter().cloned().collect() });
+        if request.tags.len() < tags.len() {
+            return Err(Error::Invalid("a tag is given twice: give each tag one value".to_owned()));
+        }
+        Ok(self
+            .lead(request, |mut client, request| async move { client.set_member_tags(request).await })
+            .await?
+            .members)
+    }
+
+    /// All members with their tags, and with how far each is behind the leader.
+    ///
+    /// # Errors
+    /// No leader answers. A leader of a release before 0.5.0 refuses the call.
+    pub async fn describe_members(&self) -> Result<Vec<MemberDetails>> {
+        let request = DescribeMembersRequest::default();
+        Ok(self
+            .lead(request, |mut client, request| async move { client.describe_members(request).await })
+            .await?
+            .members)
+    }
+
+    /// Makes the standbys whose tag `region` has this value the voters, and the present voters standbys. Loses no write. Repeating the
+    /// call completes an interrupted switchover. Returns all members.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] says why it is not possible.
+    pub async fn switch_over(&self, region: &str) -> Result<Vec<MemberDetails>> {
+        let request = coffer_proto::message!(SwitchOverRequest { region: region.to_owned() });
+        Ok(self
+            .lead(request, |mut client, request| async move { client.switch_over(request).await })
+            .await?
+            .members)
+    }
+
+    /// Has the standby at `endpoint` check whether it could take over. Changes nothing. Not retried.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the member is no standby; [`Error::Unreachable`] if it does not answer in time.
+    pub async fn rehearse_takeover(&self, endpoint: &str) -> Result<RehearseTakeoverResponse> {
+        let request = RehearseTakeoverRequest::default();
+        self.ask(
+            endpoint,
+            request,
+            |mut client, request| async move { client.rehearse_takeover(request).await },
+        )
+        .await
     }
 
     /// Puts the leader's release in force, although members hold an older one with the option `cluster.hold_release`.

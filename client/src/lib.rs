@@ -100,8 +100,8 @@ pub use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS, MAX_DOCUMENT_
 pub mod status {
     pub use coffer_proto::v1::{
         BackgroundJob, CollectionHash, DestroyedKey, EncryptionStatus, KeyInfo, KeysResponse,
-        ListJobsResponse, Member, MemberProgress, MemberState, MemberUsage, RaftRole, RegionStatus,
-        StateHashResponse, StatusResponse,
+        ListJobsResponse, Member, MemberDetails, MemberProgress, MemberState, MemberUsage, RaftRole,
+        RegionStatus, RehearseTakeoverResponse, StateHashResponse, StatusResponse, TakeoverCheck,
     };
 }
 

@@ -58,6 +58,7 @@ mod scale;
 mod search_tools;
 mod shell;
 mod slow_followers;
+mod standby_page;
 mod stop_all_upgrade;
 mod tenants;
 mod tls;

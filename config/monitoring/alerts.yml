@@ -298,6 +298,12 @@ groups:
         annotations:
           summary: The copy of the data to a new or lagging member makes no progress
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0102"
+      - alert: CofferStandbyBehind
+        expr: coffer_alerts{kind="standby_behind"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A standby doesn't answer, or lacks recent writes
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0106"
       - alert: CofferDiskSlow
         expr: coffer_alerts{kind="disk_slow"} > 0
         labels: {severity: warning}

@@ -29,6 +29,7 @@ mod restore;
 mod runtime_stacks;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
+mod standbys;
 mod storage_jobs;
 mod test_pause;
 #[cfg(test)]

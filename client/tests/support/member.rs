@@ -433,6 +433,34 @@ impl Admin for FakeMember {
         Ok(Response::new(KeysResponse { member_id: status.member_id, ..hierarchy }))
     }
 
+    async fn set_member_tags(
+        &self,
+        _: Request<coffer_proto::v1::SetMemberTagsRequest>,
+    ) -> Result<Response<coffer_proto::v1::SetMemberTagsResponse>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+
+    async fn describe_members(
+        &self,
+        _: Request<coffer_proto::v1::DescribeMembersRequest>,
+    ) -> Result<Response<coffer_proto::v1::DescribeMembersResponse>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+
+    async fn switch_over(
+        &self,
+        _: Request<coffer_proto::v1::SwitchOverRequest>,
+    ) -> Result<Response<coffer_proto::v1::SwitchOverResponse>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+
+    async fn rehearse_takeover(
+        &self,
+        _: Request<coffer_proto::v1::RehearseTakeoverRequest>,
+    ) -> Result<Response<coffer_proto::v1::RehearseTakeoverResponse>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+
     async fn confirm_time(
         &self,
         request: Request<coffer_proto::v1::ConfirmTimeRequest>,

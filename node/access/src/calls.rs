@@ -34,6 +34,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (
         Right::Status,
         &[
+            "Admin/DescribeMembers",
             "Admin/Keys",
             "Admin/ListJobs",
             "Admin/StateHash",
@@ -61,8 +62,11 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Admin/ConfirmTime",
             "Admin/FinishUpgrade",
             "Admin/PromoteMember",
+            "Admin/RehearseTakeover",
             "Admin/RemoveMember",
             "Admin/SetMemberAddresses",
+            "Admin/SetMemberTags",
+            "Admin/SwitchOver",
             "Admin/TransferLeader",
         ],
     ),
@@ -166,6 +170,7 @@ pub fn served_by(call: &str) -> ServedBy {
         | "Documents/ListDatabases" => ServedBy::ReadConcern,
         "Admin/Keys"
         | "Admin/ListJobs"
+        | "Admin/RehearseTakeover"
         | "Admin/StateHash"
         | "Admin/Status"
         | "Health/Check"

@@ -15,6 +15,7 @@ use bson::{Document, doc};
 use coffer_replica::RaftView;
 use coffer_replica::jobs::{Job, Next};
 use coffer_replica::membership::members;
+use coffer_replica::tags::Tags;
 use coffer_replica::{Member, Serving};
 use tokio::sync::watch;
 
@@ -76,6 +77,20 @@ pub struct SetHost {
     pub address: String,
     /// False for a learner.
     pub votes: bool,
+    /// By which drivers select it.
+    pub tags: Tags,
+}
+
+impl SetHost {
+    /// Whether drivers don't learn of this member. A learner has no tags while it is being added.
+    pub fn is_hidden(&self) -> bool {
+        !self.votes && self.tags.is_empty()
+    }
+
+    /// The tags as MongoDB shows them.
+    pub fn tags_document(&self) -> Document {
+        self.tags.iter().map(|(name, value)| (name.clone(), value.into())).collect()
+    }
 }
 
 /// The topology and its changes.
@@ -198,11 +213,16 @@ fn standing_in(serving: &Serving, raft: &RaftView<'_>) -> Standing {
 fn observe(serving: &Serving, raft: &RaftView<'_>) -> SetView {
     let standing = standing_in(serving, raft);
     let hosts = members(raft.membership()).into_iter();
+    let tags = serving.tags();
     SetView {
         counter: 0,
         standing,
         term: raft.term(),
         primary: raft.leader().id.filter(|id| *id != raft.id() || standing == Standing::Primary),
-        hosts: hosts.map(|host| (host.id, SetHost { address: host.address, votes: host.voter })).collect(),
+        hosts: hosts
+            .map(|host| {
+                (host.id, SetHost { address: host.address, votes: host.voter, tags: tags.of(host.id) })
+            })
+            .collect(),
     }
 }

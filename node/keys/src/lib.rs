@@ -16,6 +16,7 @@ mod monitor;
 pub mod repair;
 pub mod rotation;
 pub mod settings;
+pub mod takeover;
 pub mod tenants;
 
 pub use keys::Keys;

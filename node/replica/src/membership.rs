@@ -26,11 +26,14 @@ use crate::refusal::Refusal;
 use crate::serving::Serving;
 use crate::submission::write_error;
 use crate::time::Deadline;
-use crate::transfer::{answered_within, answers, hand_over_to_best, has_caught_up, wait};
+use crate::transfer::{answered_within, answers, hand_over_to_best, has_caught_up, matched, wait};
 use crate::transport::{PeerAnswer, PeerRecordError, ask_peer_record};
 
 /// How long a change waits for a new member to answer, or for the remaining voters before a removal.
 const HELLO_LIMIT: Duration = Duration::from_secs(2);
+
+/// The longest time in which a learner must get an entry to count as caught up.
+const MAX_DELAY: Duration = Duration::from_millis(500);
 
 /// Adds member `id` at `address` as a learner, and returns the new list of members. Doesn't wait until the learner has
 /// caught up. `verified` is awaited once the new member has answered, and checks that it may receive data.
@@ -98,18 +101,23 @@ pub async fn promote(
     Ok(members_after(&serving.raft, &response))
 }
 
-/// Waits until the learner `id` has nearly the whole log, and has answered a message sent after this call began.
+/// Waits until the learner `id` has nearly the whole log, and has answered a message sent after this call began. A distant learner of a
+/// busy replica set always lacks the entries that are on their way, so it is enough if it gets each entry within [`MAX_DELAY`].
 ///
 /// # Errors
 /// `NotLeader` if this member loses its leadership. `Membership` at the deadline, with the progress of the learner's
 /// copy if one is running.
-async fn await_log(serving: &Serving, id: u64, deadline: &Deadline) -> Result<(), ServiceError> {
+pub(crate) async fn await_log(serving: &Serving, id: u64, deadline: &Deadline) -> Result<(), ServiceError> {
     let asked = send_heartbeats(&serving.raft).await;
-    let caught_up = wait(&serving.raft, deadline.at(), |metrics| {
-        !metrics.state.is_leader()
-            || (has_caught_up(metrics, id) && answered_within(metrics, id, asked.elapsed()))
-    })
-    .await?;
+    let mut caught_up = None;
+    while caught_up.is_none() && !deadline.is_over() {
+        let last_index = serving.with_view(|view| view.last_index());
+        caught_up = wait(&serving.raft, deadline.within(MAX_DELAY).at(), |metrics| {
+            let has_log = has_caught_up(metrics, id) || matched(metrics, id) >= last_index;
+            !metrics.state.is_leader() || (has_log && answered_within(metrics, id, asked.elapsed()))
+        })
+        .await?;
+    }
     match caught_up {
         Some(metrics) if !metrics.state.is_leader() => {
             Err(ServiceError::NotLeader(LeaderHint::from(&metrics)))
@@ -303,7 +311,11 @@ async fn send_heartbeats(raft: &Raft) -> Instant {
 ///
 /// # Errors
 /// `Membership` if `id` is the last voter, too few voters answer, or Raft has stopped.
-async fn check_majority_without(raft: &Raft, id: u64, deadline: &Deadline) -> Result<(), ServiceError> {
+pub(crate) async fn check_majority_without(
+    raft: &Raft,
+    id: u64,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
     let asked = send_heartbeats(raft).await;
     let by = deadline.at().min(Instant::now() + HELLO_LIMIT);
     let enough = |(alive, stay): (usize, usize)| stay > 0 && alive > stay / 2;

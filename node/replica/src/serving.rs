@@ -17,6 +17,7 @@ use crate::read_index::ReadIndex;
 use crate::scheduler::Scheduler;
 use crate::sequencers::Sequencers;
 use crate::set_time::SetTime;
+use crate::tags::MemberTags;
 
 /// The `raft.priority` of a member whose configuration names none.
 pub const DEFAULT_PRIORITY: u32 = 1;
@@ -50,6 +51,8 @@ pub struct Serving {
     pub(crate) quiet_periods: QuietPeriods,
     /// The term whose leader an operator has chosen, and when the operator did so.
     pub(crate) operators_choice: Mutex<Option<(u64, Instant)>>,
+    pub(crate) tags: Mutex<Arc<MemberTags>>,
+    pub(crate) refreshing_tags: Mutex<()>,
     time: SetTime,
     pause_points: MemberPausePoints,
 }
@@ -87,6 +90,8 @@ impl Serving {
             leader_confirmed_at: Mutex::new(tokio::time::Instant::now()),
             quiet_periods: QuietPeriods::default(),
             operators_choice: Mutex::default(),
+            tags: Mutex::default(),
+            refreshing_tags: Mutex::default(),
             time,
             pause_points,
         }

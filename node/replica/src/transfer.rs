@@ -263,7 +263,7 @@ fn is_best_ready(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Ine
 }
 
 /// On a leader, the last log index that member `id` is known to hold.
-fn matched(metrics: &RaftMetrics<TypeConfig>, id: u64) -> Option<u64> {
+pub(crate) fn matched(metrics: &RaftMetrics<TypeConfig>, id: u64) -> Option<u64> {
     let replication = metrics.replication.as_ref()?;
     replication.get(&id).copied().flatten().map(|matched| matched.index)
 }

@@ -14,7 +14,7 @@ use coffer_replica::jobs::{Job, Next};
 use crate::boot::keep_marker;
 use crate::concerns::monitor_set;
 use crate::config::Config;
-use crate::{capacity, leader};
+use crate::{capacity, leader, standbys};
 
 /// How often the jobs' reports are checked for alerts.
 const ALERT_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,6 +33,7 @@ pub(super) fn start_serving(
     keep_marker(jobs, member, &serving.log, config);
     monitor_set(jobs, member, &config.cluster);
     capacity::watch(jobs, keys, serving);
+    standbys::watch(jobs, keys, serving);
     rotation::complete_rotations(jobs, rotator, serving);
     monitor::start(jobs, &backups.commands.monitor);
     coffer_commands::tenants::end_work_of_locked(jobs, &backups.commands, serving);

@@ -17,8 +17,10 @@ use parking_lot::Mutex;
 
 use super::{DISK_SYNCS, DISK_WRITTEN_BYTES, LOG_LINES_DROPPED};
 
+const STANDBY_BEHIND: &str = "coffer_standby_behind_seconds";
+
 /// Every gauge and what it says.
-pub(super) const GAUGES: [(&str, &str); 46] = [
+pub(super) const GAUGES: [(&str, &str); 47] = [
     ("coffer_build_info", "Always 1; the version is a label"),
     ("coffer_release_in_force", "1 for the release by whose rules the replica set works, 0 for the others"),
     ("coffer_uptime_seconds", "Seconds since the process started"),
@@ -69,6 +71,7 @@ pub(super) const GAUGES: [(&str, &str); 46] = [
     (coffer_front::mongo::CONNECTIONS, "Open connections of MongoDB clients"),
     ("coffer_open_cursors", "Open cursors; each keeps a snapshot of a database"),
     ("coffer_raft_peer_lag_entries", "On a leader: entries that a member is missing; label member"),
+    (STANDBY_BEHIND, "On a leader: seconds of writes that a takeover by a standby would lose; label member"),
     (coffer_backup::BACKUP_LAG, "On a leader: age of the oldest write that may not be in the backup store"),
     (coffer_backup::BACKUP_TIME, "On a leader: time of the newest backup, in seconds since 1970"),
 ];
@@ -143,6 +146,7 @@ pub(super) fn take(keys: &Keys) {
     }
     if let Ok(serving) = member.serving() {
         take_raft(&serving);
+        take_standbys(&serving);
         take_capacity(&serving);
     }
 }
@@ -243,6 +247,20 @@ fn take_raft(serving: &Serving) {
         let lag = last.saturating_sub(matched.unwrap_or(0));
         gauge!("coffer_raft_peer_lag_entries", "member" => peer.to_string()).set(number(lag));
         show_copy(peer, copies.get(&peer));
+    }
+}
+
+fn take_standbys(serving: &Serving) {
+    static STANDBYS: Series<u64> = Series::new();
+    let raft = serving.view();
+    let ids =
+        Vec::from_iter(serving.tags().standbys(raft.membership()).into_keys().filter(|_| raft.is_leader()));
+    for id in STANDBYS.replace(ids.iter().copied()) {
+        gauge!(STANDBY_BEHIND, "member" => id.to_string()).set(0.0);
+    }
+    for id in ids {
+        gauge!(STANDBY_BEHIND, "member" => id.to_string())
+            .set(serving.behind_seconds(id).map_or(f64::INFINITY, number));
     }
 }
 

@@ -30,6 +30,7 @@ mod sealed;
 mod settings;
 mod slow_followers;
 mod snapshots;
+mod standbys;
 mod stopping;
 mod tenants;
 mod vitals;

@@ -193,6 +193,8 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "check the member's disk; the member fetches a healthy copy from another by itself";
     JobFailing "CK0105" "job-failing" "a background job keeps failing or is stuck"
         "run `coffer status --jobs`, and remove the cause of the job's last error";
+    StandbyBehind "CK0106" "standby-behind" "a standby doesn't answer, or lacks recent writes"
+        "start the standby, and check its link to the leader";
 
     // Clocks.
     ClockDisagrees "CK0110" "clock-disagrees" "a member's clock disagrees with the replica set's time"

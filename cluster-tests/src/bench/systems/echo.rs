@@ -117,6 +117,34 @@ impl Admin for Leader {
         not_here()
     }
 
+    async fn set_member_tags(
+        &self,
+        _: Request<coffer_proto::v1::SetMemberTagsRequest>,
+    ) -> Answer<coffer_proto::v1::SetMemberTagsResponse> {
+        not_here()
+    }
+
+    async fn describe_members(
+        &self,
+        _: Request<coffer_proto::v1::DescribeMembersRequest>,
+    ) -> Answer<coffer_proto::v1::DescribeMembersResponse> {
+        not_here()
+    }
+
+    async fn switch_over(
+        &self,
+        _: Request<coffer_proto::v1::SwitchOverRequest>,
+    ) -> Answer<coffer_proto::v1::SwitchOverResponse> {
+        not_here()
+    }
+
+    async fn rehearse_takeover(
+        &self,
+        _: Request<coffer_proto::v1::RehearseTakeoverRequest>,
+    ) -> Answer<coffer_proto::v1::RehearseTakeoverResponse> {
+        not_here()
+    }
+
     async fn confirm_time(
         &self,
         _: Request<coffer_proto::v1::ConfirmTimeRequest>,

@@ -109,8 +109,18 @@ pub fn describe(call: &Call, primary_field: &str) -> Document {
     if is_primary {
         fields.insert("electionId", election_id(member.founding().unwrap_or_default(), view.term));
     }
-    if view.hosts.get(&own_id).is_some_and(|host| !host.votes) {
-        fields.insert("hidden", true);
+    let passives = view.hosts.iter().filter(|(_, host)| !host.votes && !host.is_hidden());
+    let passives = Vec::from_iter(passives.filter_map(|(id, _)| address(*id)));
+    if !passives.is_empty() {
+        fields.insert("passives", passives);
+    }
+    if let Some(own) = view.hosts.get(&own_id) {
+        if !own.votes {
+            fields.insert(if own.is_hidden() { "hidden" } else { "passive" }, true);
+        }
+        if !own.tags.is_empty() {
+            fields.insert("tags", own.tags_document());
+        }
     }
     fields
 }

@@ -42,9 +42,7 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
                 .extend(doc! { "uptime": uptime, "optime": &own_time, "optimeDate": own_date, "self": true });
         } else if let Some(matched) = raft.matched(*id) {
             // Monitors subtract these dates: it has all writes before the first that it lacks.
-            let databases = serving.engine.databases();
-            let lacked = Some(databases.clock().time_of(matched + 1)).filter(|time| time.is_dated() && matched < databases.published_index());
-            let date = lacked.map_or(own_date, |time| own_date.min(DateTime::from_millis(i64::from(time.timestamp().time) * 1000)));
+            let date = serving.date_after_ms(matched).map_or(own_date, |lacked_ms| own_date.min(DateTime::from_millis(lacked_ms)));
             member.extend(doc! { "optime": op_time(call, matched, &view), "optimeDate": date });
         } else if state(*id) == PRIMARY {
             member.extend(doc! { "optime": op_time(call, raft.committed_index().unwrap_or(0), &view), "optimeDate": DateTime::now() });
@@ -75,7 +73,7 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
     Reply::new(reply, 0)
 }
 
-/// The membership. Learners are hidden members without a vote.
+/// The membership. Learners have no vote, and are hidden unless they have tags.
 pub fn config(call: &Call) -> Result<Reply, ServiceError> {
     let serving = call.context.serving()?;
     let topology = &call.context.topology;
@@ -86,9 +84,9 @@ pub fn config(call: &Call) -> Result<Reply, ServiceError> {
             "host": topology.address(&view, call.caller.horizon(), *id).unwrap_or(&host.address),
             "arbiterOnly": false,
             "buildIndexes": true,
-            "hidden": !host.votes,
+            "hidden": host.is_hidden(),
             "priority": f64::from(host.votes),
-            "tags": {},
+            "tags": host.tags_document(),
             "votes": i32::from(host.votes),
         }
     });

@@ -118,6 +118,8 @@ kinds! {
     JobFailing "job_failing" false JobFailing;
     /// On a leader: the copy of the data to a member makes no progress; subject: that member.
     CopyStalled "copy_stalled" false CopyStalled;
+    /// On a leader: a standby doesn't answer, or lacks recent writes; subject: that member.
+    StandbyBehind "standby_behind" false StandbyBehind;
     /// On a leader: a voter's disk hangs or is far slower than the others; subject: that member.
     DiskSlow "disk_slow" false DiskSlow;
     /// This member's copy of a database that belongs to no tenant is damaged.

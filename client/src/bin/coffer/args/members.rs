@@ -34,3 +34,9 @@ pub(super) fn id_and_address(text: &str) -> Result<(u64, String), String> {
     let parsed = text.split_once('=').and_then(|(id, address)| Some((id.parse().ok()?, address.to_owned())));
     parsed.ok_or_else(|| "write a member's id and its address, such as 2=10.0.0.2:27101".to_owned())
 }
+
+/// Parses `NAME=VALUE`.
+pub(super) fn tag(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as region=eu-west-1")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}

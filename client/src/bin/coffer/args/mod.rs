@@ -441,6 +441,32 @@ pub enum Member {
         #[arg(required = true, value_name = "ID=HOST:PORT", value_parser = members::id_and_address)]
         addresses: Vec<(u64, String)>,
     },
+    /// Show the members' tags and how far each member is behind, or replace the tags of one member.
+    ///
+    /// Drivers select members by these tags, with readPreferenceTags. A learner whose tag `region` no voter has is a standby.
+    Tags {
+        /// The member whose tags are replaced.
+        #[arg(requires = "change")]
+        id: Option<u64>,
+        /// All tags that the member shall have.
+        #[arg(value_name = "NAME=VALUE", value_parser = members::tag, group = "change")]
+        tags: Vec<(String, String)>,
+        /// Remove all tags of the member.
+        #[arg(long, requires = "id", group = "change")]
+        clear: bool,
+    },
+    /// Check that each standby could take over, with its key and its tenants. Changes nothing.
+    Drill,
+    /// Make the standbys of a Region the voters, and the voters standbys, without losing a write.
+    ///
+    /// After an interruption, run the same command again. To go back, name the former Region.
+    SwitchOver {
+        /// The tag `region` of the members that shall vote.
+        region: String,
+        /// Skip the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Put the leader's release in force, although members hold an older one. There is no way back.
     FinishUpgrade,
     /// Transfer leadership to another member.

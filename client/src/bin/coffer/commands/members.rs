@@ -4,7 +4,7 @@ use coffer_client::status::Member as MemberInfo;
 use serde_json::{Value, json};
 
 use super::status::{is_rival, role_name, state_name};
-use super::{Context, no_service, replace_member};
+use super::{Context, no_service, replace_member, standbys};
 use crate::args::Member;
 use crate::confirm::confirm;
 use crate::failure::Failure;
@@ -39,6 +39,17 @@ pub async fn run(cx: &mut Context, args: Member) -> Result<(), Failure> {
         Member::SetAddress { addresses } => {
             let members = admin.set_member_addresses(&addresses).await?;
             show(cx, "changed the addresses; update the endpoints of your clients", &members)
+        }
+        Member::Tags { id: None, .. } => standbys::show(cx, "", &admin.describe_members().await?),
+        Member::Tags { id: Some(id), tags, .. } => {
+            let members = admin.set_member_tags(id, &tags).await?;
+            standbys::show(cx, &format!("changed the tags of member {id}\n"), &members)
+        }
+        Member::Drill => standbys::drill(cx).await,
+        Member::SwitchOver { region, yes } => {
+            confirm(&format!("move the votes and the leadership to {region}"), yes)?;
+            let members = admin.switch_over(&region).await?;
+            standbys::show(cx, &format!("the members in {region} vote, and one of them leads\n"), &members)
         }
         Member::FinishUpgrade => {
             let answer = admin.finish_upgrade().await?;

@@ -28,6 +28,7 @@ mod query_shapes;
 mod reach;
 mod replace_member;
 mod search_indexes;
+mod standbys;
 mod status;
 mod tenants;
 mod users;

@@ -12,9 +12,12 @@ use coffer_backup::ledger;
 use coffer_commands::Context;
 use coffer_commands::monitor::Monitor;
 use coffer_keys::rotation::Rotator;
+use coffer_keys::takeover;
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
 use coffer_replica::addresses::set_addresses;
+use coffer_replica::switchover::switch_over;
+use coffer_replica::tags::{describe_members, set_tags};
 use coffer_replica::{
     Deadline, Gate, Member, Permit, ServiceError, Serving, detached, finish_upgrade, membership, state_hash,
     transfer,
@@ -212,6 +215,66 @@ impl Admin for AdminService {
             };
             let members = self.change(&deadline, set).await?;
             Ok(coffer_proto::message!(v1::SetMemberAddressesResponse { members }))
+        })
+        .await
+    }
+
+    async fn set_member_tags(
+        &self,
+        request: Request<v1::SetMemberTagsRequest>,
+    ) -> Result<Response<v1::SetMemberTagsResponse>, Status> {
+        observed("SetMemberTags", async {
+            let deadline = self.deadline(&request)?;
+            let request = request.into_inner();
+            let set = |serving: Arc<Serving>| async move {
+                set_tags(&serving, request.id, request.tags.into_iter().collect(), &deadline).await?;
+                describe_members(&serving, &deadline).await
+            };
+            let members = self.change(&deadline, set).await?;
+            Ok(coffer_proto::message!(v1::SetMemberTagsResponse { members }))
+        })
+        .await
+    }
+
+    async fn describe_members(
+        &self,
+        request: Request<v1::DescribeMembersRequest>,
+    ) -> Result<Response<v1::DescribeMembersResponse>, Status> {
+        observed("DescribeMembers", async {
+            let members = describe_members(&*self.member.serving()?, &self.deadline(&request)?).await?;
+            Ok(coffer_proto::message!(v1::DescribeMembersResponse { members }))
+        })
+        .await
+    }
+
+    async fn switch_over(
+        &self,
+        request: Request<v1::SwitchOverRequest>,
+    ) -> Result<Response<v1::SwitchOverResponse>, Status> {
+        observed("SwitchOver", async {
+            let deadline = self.deadline(&request)?;
+            let region = request.into_inner().region;
+            let keys = self.rotator.keys.clone();
+            let run = |serving: Arc<Serving>| async move {
+                let check = |id| takeover::check_successor(&keys, &serving, id, &region, &deadline);
+                switch_over(&keys.member, serving.clone(), &region, check, deadline).await?;
+                describe_members(&serving, &deadline).await
+            };
+            let members = self.change(&deadline, run).await?;
+            Ok(coffer_proto::message!(v1::SwitchOverResponse { members }))
+        })
+        .await
+    }
+
+    async fn rehearse_takeover(
+        &self,
+        request: Request<v1::RehearseTakeoverRequest>,
+    ) -> Result<Response<v1::RehearseTakeoverResponse>, Status> {
+        observed("RehearseTakeover", async {
+            let deadline = self.deadline(&request)?;
+            let checks = takeover::rehearse(&self.rotator.keys, &self.member.serving()?, &deadline).await?;
+            let member_id = self.member.identity().member_id.0;
+            Ok(coffer_proto::message!(v1::RehearseTakeoverResponse { member_id, checks }))
         })
         .await
     }

@@ -170,6 +170,17 @@ fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
     status
         .notices
         .extend(copies.map(|(member, copy)| format!("copying the data to member {member}: {copy}")));
+    if raft.is_leader() {
+        let tags = serving.tags();
+        status.notices.extend(tags.standbys(raft.membership()).into_iter().map(|(id, region)| {
+            match serving.behind_seconds(id) {
+                Some(seconds) => {
+                    format!("a takeover by the standby {id} in {region} would lose {seconds} s of writes")
+                }
+                None => format!("the standby {id} in {region} has not answered this leader"),
+            }
+        }));
+    }
     status.databases = u64::try_from(serving.engine.databases().count()).unwrap_or(u64::MAX);
     status.generation = serving.keyring.generation().0;
 }
