@@ -88,7 +88,8 @@ impl MemberTags {
     /// The standbys in `membership`, each with its Region.
     pub fn standbys(&self, membership: &Membership) -> BTreeMap<u64, &str> {
         let home = self.home_regions(membership);
-        let electable = membership.learner_ids().filter(|id| self.is_electable(*id));
+        // The Region of a voter is a home Region, so only learners remain.
+        let electable = membership.nodes().map(|(id, _)| *id).filter(|id| self.is_electable(*id));
         electable
             .filter_map(|id| Some((id, self.region(id).filter(|region| !home.contains(region))?)))
             .collect()

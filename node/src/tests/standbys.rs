@@ -78,7 +78,7 @@ async fn drivers_learn_of_a_learner_only_while_it_has_tags() {
         Wire::open(&set.member(id).address).await.ok(doc! { "hello": 1, "$db": "admin" }).await
     };
     until("the standby's tags", || async {
-        hello(4).await.get_document("tags") == Ok(&doc! { "region": FAR })
+        hello(4).await.get_document("tags").ok() == Some(&doc! { "region": FAR })
     })
     .await;
     assert!(hello(4).await.get_bool("passive").unwrap() && !hello(4).await.contains_key("hidden"));

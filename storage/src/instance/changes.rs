@@ -120,10 +120,12 @@ impl Changes {
         Some(first..=put.next_back().unwrap_or(first))
     }
 
-    /// Those whose keys start with the one byte of `prefix`, to change their values.
+    /// The values whose keys start with `prefix`, to change them.
     pub fn values_mut(&mut self, prefix: &[u8]) -> impl Iterator<Item = &mut Bytes> {
-        let range = (Bound::Included(prefix), Bound::Excluded(&[prefix[0] + 1][..]));
-        self.keys.range_mut::<[u8], _>(range).filter_map(|(_, value)| value.as_mut())
+        let from_prefix = self.keys.range_mut::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
+        from_prefix
+            .take_while(move |(key, _)| key.starts_with(prefix))
+            .filter_map(|(_, value)| value.as_mut())
     }
 
     /// The deleted ranges.

@@ -70,7 +70,11 @@ impl LostHistory {
         set_patterns(vec![format!("{tenant}_*"), name.clone()]).await;
         eventually(async || {
             let records = set.leader().await.serving().engine.system().tenants()?;
-            ensure!(records.named(tenant).unwrap().0.converted_databases.contains(&id), "no conversion yet");
+            let (record, _) = records.named(tenant).unwrap();
+            ensure!(
+                record.converted_databases.contains(&id) && !record.is_converting,
+                "the conversion goes on"
+            );
             Ok(())
         })
         .await;
@@ -125,13 +129,13 @@ async fn a_restore_to_a_lost_moment_gives_a_tenant_no_database_of_another_custom
 async fn an_erasure_covers_a_conversion_in_backups_that_the_recovery_could_not_read() {
     let (mut set, client, traces) = start_with_tenant().await;
     let lost = lost_places(&set);
-    let survivor = set.follower().await.id;
-    // With a member down, the conversion stays unfinished, so the store gets no note of it.
-    set.kill(survivor);
+    let survivor = set.take_volume_snapshot().await;
     insert(&client, "later", vec![doc! { "text": marker("acme") }]).await;
     convert(&set, &client, &["later"]).await;
+    // With a member down, the conversion stays unfinished, so the store gets no note of it.
+    set.kill(survivor);
     ship_log(&client).await;
-    set.members.clear();
+    set.revert_to_volume_snapshot(survivor);
     let [store, unmounted] = ["store", "unmounted"].map(|name| set.folder().join(name));
     std::fs::rename(&store, &unmounted).unwrap();
     let client = give_up_backups(&mut set, survivor, lost).await;
