@@ -1,6 +1,7 @@
 //! The tests with real processes. They are one program, because linking thirty takes longer than running some of them.
 
 mod access;
+mod advice;
 mod aws;
 mod aws_credentials;
 mod backups;
