@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 
+use crate::advice::start_with_roles;
 use crate::shell::{Shell, blocks};
 
 const PAGE: &str = include_str!("../../docs/on-call.md");
@@ -16,14 +17,15 @@ async fn run(cluster: &Cluster, commands: &str, values: Vec<(&str, String)>) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_procedure_works_as_written() -> anyhow::Result<()> {
-    let [look, explain, replace, make_room, confirm_time, set_address, transfer] = blocks(PAGE)?;
+    let [look, explain, grant, replace, make_room, confirm_time, set_address, transfer] = blocks(PAGE)?;
     let mut cluster =
-        ClusterBuilder::new("on-call").quick_elections().scheduled_work().start_secured().await?;
+        start_with_roles(ClusterBuilder::new("on-call").quick_elections().scheduled_work(), &[]).await?;
     for namespace in ["shop.orders", "scratch.rows"] {
         cluster.coffer(&["insert", namespace, "{}"]).await?.succeeded()?;
     }
     ensure!(run(&cluster, look, Vec::new()).await?.contains("led by"));
     ensure!(run(&cluster, explain, Vec::new()).await?.contains("disk"));
+    run(&cluster, grant, Vec::new()).await?;
 
     cluster.member_mut(3).kill();
     cluster.forget(3);

@@ -11,6 +11,7 @@ use coffer_cluster_tests::cli::CliOutput;
 use coffer_cluster_tests::files::copy_folder;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants};
 
+use crate::advice::start_with_roles;
 use crate::shell::{Shell, blocks};
 use crate::tenants::{all_are, create};
 
@@ -54,11 +55,10 @@ async fn commit(cluster: &Cluster) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_becomes_a_healthy_set_of_three_and_a_lost_member_does_no_harm() -> anyhow::Result<()> {
     let [show, make_new_set, certify, add] = blocks(PAGE)?;
-    let mut cluster =
-        ClusterBuilder::new("recovering").quick_elections().scheduled_work().start_secured().await?;
+    let builder = ClusterBuilder::new("recovering").quick_elections().scheduled_work();
+    let mut cluster = start_with_roles(builder, &["projectOwner"]).await?;
     let store = cluster.folder().join("store").display().to_string();
     std::fs::create_dir(&store)?;
-    coffer(&cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
     coffer(&cluster, &["backup", "set", "--to", &store]).await?;
     coffer(&cluster, &["backup", "now"]).await?;
     let mut keys = Vec::new();

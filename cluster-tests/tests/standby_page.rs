@@ -13,6 +13,7 @@ use coffer_cluster_tests::network::LinkState;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_keyring::kms::Region;
 
+use crate::advice::start_with_roles;
 use crate::shell::{Shell, blocks};
 
 const PAGE: &str = include_str!("../../docs/standby.md");
@@ -83,9 +84,10 @@ async fn switch_under_load(cluster: &Cluster, switch_over: &str) -> anyhow::Resu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_distant_standby_slows_no_write_is_switched_to_and_back_and_takes_over() -> anyhow::Result<()> {
     let [set_up, drill, switch_over, take_over] = blocks(PAGE)?;
-    let mut cluster = ClusterBuilder::new("standby").network(1).start_secured().await?;
+    let mut cluster =
+        start_with_roles(ClusterBuilder::new("standby").network(1), &["projectOwner", "clusterAdmin"])
+            .await?;
     ensure!(cluster.kms().cmk().region().as_str() == HOME);
-    cluster.coffer(&["user", "grant", "CN=operator", "projectOwner"]).await?.succeeded()?;
     let key = cluster.kms().admin().create(&Region::parse("ap-south-1")?, false)?.to_string();
     let client = cluster.client()?;
     client.database("plain").collection("c").insert_one(doc! {}).await?;

@@ -33,7 +33,7 @@ async fn run(cluster: &Cluster, arguments: &[&str]) -> anyhow::Result<String> {
 
 /// Starts a replica set with TLS and logins whose operator is not `root`, so that a test shows which roles its advice needs.
 /// The operator gets `roles`, and may read and write the test's documents.
-async fn start_with_roles(builder: ClusterBuilder, roles: &[&str]) -> anyhow::Result<Cluster> {
+pub async fn start_with_roles(builder: ClusterBuilder, roles: &[&str]) -> anyhow::Result<Cluster> {
     let mut cluster = builder.prepare_secured().await?;
     cluster.start_all()?;
     cluster.wait_serving(SOON).await?;
