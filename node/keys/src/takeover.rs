@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use coffer_keyring::TenantId;
 use coffer_keyring::health::{Verdict, probe};
-use coffer_keyring::kms::KeyName;
-use coffer_proto::internal::v1::{CheckKmsRequest, TenantRecord};
+use coffer_keyring::kms::{KeyName, help_codes};
+use coffer_proto::internal::v1::{CheckKmsRequest, KmsProblem, TenantRecord};
 use coffer_proto::message;
 use coffer_proto::v1::{TakeoverCheck, TenantState};
 use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving};
@@ -16,7 +16,7 @@ use prost::Message;
 
 use crate::Keys;
 use crate::settings::CHECK_LIMIT;
-use crate::tenants::{await_serving, store, try_key};
+use crate::tenants::{NeededKeys, await_serving, store, try_key};
 
 /// A standby whose newest writes are older than this fails the drill.
 const MAX_BEHIND_MS: i64 = 20_000;
@@ -26,6 +26,8 @@ const TENANTS_AT_ONCE: usize = 32;
 
 /// How many problems a finding names. It counts all of them.
 const NAMED_PROBLEMS: usize = 10;
+
+const TIME_IS_UP: &str = "the time is up: repeat the drill with a longer --timeout";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -44,6 +46,10 @@ pub async fn check_successor(
     deadline: &Deadline,
 ) -> Result<(), String> {
     if serving.keyring.encryption_enabled() {
+        let has_replicas = keys.access.wrap().is_some_and(|wrap| wrap.cmk.as_arn().is_some());
+        if has_replicas && !keys.access.regions().iter().any(|known| known.as_str() == region) {
+            return Err(no_replica_in(region));
+        }
         let settings = Some((*keys.access.settings()).clone());
         let request = CheckKmsRequest { settings: settings.clone(), current: settings };
         let asked = async {
@@ -51,18 +57,29 @@ pub async fn check_successor(
         };
         let problems =
             asked.await.map_err(|error| format!("it did not test the customer key ({error})"))?.problems;
-        // An outage of another Region is only a warning to the settings, but the new voters will depend on their own Region.
-        if let Some(found) = problems.iter().find(|found| !found.warning || found.region == region) {
+        // The new voters will depend on their own Region. An outage of any other Region, even of the key's home, is a reason to switch over.
+        let is_outage_elsewhere = |found: &KmsProblem| {
+            has_replicas && !found.region.is_empty() && found.help_code == help_codes::UNREACHABLE
+        };
+        let is_obstacle =
+            |found: &&KmsProblem| found.region == region || !(found.warning || is_outage_elsewhere(found));
+        if let Some(found) = problems.iter().find(is_obstacle) {
             return Err(format!("the customer key doesn't work there: {} {}", found.region, found.problem));
         }
     }
-    await_serving(keys, serving, id, deadline).await
+    await_serving(keys, serving, id, NeededKeys::All, deadline).await
+}
+
+fn no_replica_in(region: &str) -> String {
+    format!(
+        "the key settings have no replica of the customer key in {region}: replicate the key, and add that Region with `coffer kms set-region`"
+    )
 }
 
 /// Runs the checks of a drill on this member.
 ///
 /// # Errors
-/// This member is no standby.
+/// This member is no standby, or the Region of a voter is unknown.
 pub async fn rehearse(
     keys: &Keys,
     serving: &Arc<Serving>,
@@ -74,6 +91,12 @@ pub async fn rehearse(
         let why = "this member is no standby, which is a learner whose tag `region` no voter has: see `coffer member tags`";
         return Err(Refusal::not_now(why).into());
     };
+    if let Some(id) = view.membership().voter_ids().find(|id| tags.region(*id).is_none()) {
+        let why = format!(
+            "the drill can't tell what would be lost with member {id}: run `coffer member tags {id} region=REGION` first"
+        );
+        return Err(Refusal::not_now(why).into());
+    }
     let home = Vec::from_iter(tags.home_regions(view.membership()));
     let findings = [
         ("log", check_log(keys, serving)),
@@ -109,11 +132,7 @@ async fn check_key(keys: &Keys, region: &str) -> Finding {
     let asked = match regions.iter().find(|known| known.as_str() == region) {
         Some(own) => own,
         None if wrap.cmk.as_arn().is_none() => &wrap.region,
-        None => {
-            return Err(format!(
-                "the key settings have no replica of the customer key in {region}: replicate the key, and add that Region with `coffer kms set-region`"
-            ));
-        }
+        None => return Err(no_replica_in(region)),
     };
     let outcome = probe(keys.access.kms().as_ref(), &wrap, asked).await;
     match outcome.error.filter(|_| outcome.verdict != Verdict::Accessible) {
@@ -136,8 +155,7 @@ async fn check_tenants(keys: &Keys, serving: &Serving, home: &[&str], deadline: 
     let count = tenants.len();
     let checks = stream::iter(tenants).map(|tenant| async move {
         let problem = tokio::time::timeout_at(deadline.at(), problem_of(keys, serving, &tenant, home)).await;
-        let problem = problem
-            .unwrap_or_else(|_| Some("the time is up: repeat the drill with a longer --timeout".to_owned()));
+        let problem = problem.unwrap_or_else(|_| Some(TIME_IS_UP.to_owned()));
         problem.map(|problem| format!("{}: {problem}", tenant.name))
     });
     let problems: Vec<Option<String>> = checks.buffered(TENANTS_AT_ONCE).collect().await;
@@ -167,28 +185,31 @@ async fn problem_of(keys: &Keys, serving: &Serving, tenant: &TenantRecord, home:
     }
 }
 
-/// Opens each database that is not locked, which applies the writes that the database has missed.
+/// Opens each database that is not locked, which applies the writes that the database has missed, and then scrubs the files of all.
 async fn check_databases(serving: &Arc<Serving>, deadline: Deadline) -> Finding {
     let engine = serving.engine.clone();
     let open_all = move || {
         let databases = engine.databases();
-        let mut problems = Vec::from_iter(
-            databases.damage_record().cause().map(|_| "the admin database is damaged".to_owned()),
-        );
+        let repairs = engine.repairs();
+        let in_time = || if deadline.is_over() { Err(TIME_IS_UP.to_owned()) } else { Ok(()) };
+        let mut problems = Vec::new();
         let ids = Vec::from_iter(databases.ids().into_iter().filter(|id| *id != ADMIN));
         for id in &ids {
-            if deadline.is_over() {
-                return Err("the time is up: repeat the drill with a longer --timeout".to_owned());
-            }
+            in_time()?;
             match engine.catalogs().list_collections(*id) {
                 // The check of the tenants covers locks, and the damaged databases are listed below.
                 Ok(_) | Err(StorageError::Locked(_) | StorageError::DatabaseNotFound(_)) => {}
                 Err(error) => problems.push(format!("database {id}: {error}")),
             }
         }
-        problems.extend(
-            engine.repairs().damaged().iter().map(|damaged| format!("database {} is damaged", damaged.id)),
-        );
+        for file in repairs.databases_to_scrub().into_iter().flat_map(|id| repairs.files_to_scrub(id)) {
+            in_time()?;
+            repairs.scrub(&file);
+        }
+        problems
+            .extend(databases.damage_record().cause().map(|_| "the admin database is damaged".to_owned()));
+        problems
+            .extend(repairs.damaged().iter().map(|damaged| format!("database {} is damaged", damaged.id)));
         summary(problems, ids.len(), "databases")
     };
     tokio::task::spawn_blocking(open_all).await.map_err(|_| "this member is stopping".to_owned())?

@@ -39,7 +39,7 @@ async fn start_with_tables(members: u64, scrub_interval: Span) -> (ReplicaSet, D
 }
 
 /// The largest table file of a database in the first generation.
-fn table(set: &ReplicaSet, member: u64, database: DatabaseId) -> PathBuf {
+pub(super) fn table(set: &ReplicaSet, member: u64, database: DatabaseId) -> PathBuf {
     let files = fs::read_dir(set.data_dir(member).join(format!("data/1/{:016x}", database.0))).unwrap();
     let tables = files
         .map(|file| file.unwrap().path())
@@ -48,7 +48,7 @@ fn table(set: &ReplicaSet, member: u64, database: DatabaseId) -> PathBuf {
 }
 
 /// Changes a byte of the first block in place, as a failing disk would.
-fn flip(path: &Path) {
+pub(super) fn flip(path: &Path) {
     use std::os::unix::fs::FileExt;
     let file = fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
     let mut byte = [0];
@@ -61,7 +61,7 @@ fn cut(path: &Path) {
     file.set_len(file.metadata().unwrap().len() - 10).unwrap();
 }
 
-fn delete(path: &Path) {
+pub(super) fn delete(path: &Path) {
     fs::remove_file(path).unwrap();
 }
 

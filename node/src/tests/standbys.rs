@@ -1,5 +1,8 @@
 //! Tags, standbys, drills and switchovers.
 
+use std::path::Path;
+use std::time::Instant;
+
 use bson::doc;
 use coffer_client::Client;
 use coffer_client::status::MemberDetails;
@@ -8,9 +11,10 @@ use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::v1::kms_change_request::Change;
 use coffer_proto::v1::{KmsChangeRequest, SetCmk};
 
+use super::damage::{delete, flip, table};
 use super::mongo::Wire;
 use super::tenants::{count, eventually, insert};
-use super::{ReplicaSet, until};
+use super::{ReplicaSet, TIMEOUT, until};
 
 const HOME: &str = "eu-central-1";
 const FAR: &str = "eu-west-1";
@@ -126,15 +130,39 @@ async fn a_drill_finds_what_would_be_lost_with_the_home_region() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drill_finds_a_corrupted_or_missing_table_that_no_read_has_met() {
+    let (set, client) = start().await;
+    let standby = set.member(4).serving();
+    for (name, damage) in [("corrupted", flip as fn(&Path)), ("missing", delete)] {
+        insert(&client, name, vec![doc! { "text": "x".repeat(1000) }]).await;
+        set.applied_everywhere(set.leader().await.last_index()).await;
+        let database = standby.engine.databases().id(name).unwrap();
+        standby.engine.catalogs().list_collections(database).unwrap();
+        standby.engine.databases().last_checkpoint(Instant::now() + TIMEOUT).unwrap();
+        damage(&table(&set, 4, database));
+        let checks = client.admin().rehearse_takeover(&set.member(4).address).await.unwrap().checks;
+        let check = checks.iter().find(|check| check.name == "databases").unwrap();
+        assert!(!check.has_passed, "{name}: {checks:?}");
+        until_failing(&set, &["key"]).await;
+    }
+    drop(standby);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_switchover_checks_first_spares_an_analytics_member_and_can_be_reversed() {
     let (mut set, client) = start().await;
     add_learner(&mut set, 5, &[("region", FAR), ("nodeType", "ANALYTICS")]).await;
-    let replica = add_far_region(&set).await;
     insert(&client, "shop", vec![doc! {}]).await;
     let refusal = async |region: &str| client.admin().switch_over(region).await.unwrap_err().to_string();
+    assert!(refusal(FAR).await.contains("no replica"));
+    let replica = add_far_region(&set).await;
     assert!(refusal("nowhere").await.contains("no electable member"));
     tag(&client, 2, &[]).await;
     assert!(refusal(FAR).await.contains("member 2"));
+    set.applied_everywhere(set.leader().await.last_index()).await;
+    let drill = client.admin().rehearse_takeover(&set.member(4).address).await.unwrap_err();
+    assert!(drill.to_string().contains("member tags 2"), "{drill}");
     tag(&client, 2, &[("region", HOME)]).await;
     set.kms_admin().disable(&replica).unwrap();
     assert!(refusal(FAR).await.contains("customer key"));
@@ -156,6 +184,16 @@ async fn a_switchover_checks_first_spares_an_analytics_member_and_can_be_reverse
     assert_eq!(voters(&client.admin().switch_over(HOME).await.unwrap()), [1, 2, 3]);
     assert_eq!(voters(&client.admin().switch_over(HOME).await.unwrap()), [1, 2, 3]);
     assert_eq!(count(&client, "shop").await.unwrap(), 2);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_switchover_leaves_a_region_whose_key_service_is_down() {
+    let (set, client) = start().await;
+    add_far_region(&set).await;
+    until_failing(&set, &[]).await;
+    set.kms_admin().outage(&Region::parse(HOME).unwrap()).unwrap();
+    assert_eq!(voters(&client.admin().switch_over(FAR).await.unwrap()), [4]);
     set.stop().await;
 }
 

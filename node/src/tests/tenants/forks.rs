@@ -7,8 +7,8 @@ use bson::doc;
 use coffer_client::Client;
 use coffer_client::tenants::{ChangeTenantRequest, RestoreTenantRequest, TenantDetails};
 use coffer_proto::message;
-use coffer_proto::v1::RestoreTarget;
 use coffer_proto::v1::restore_target::Target;
+use coffer_proto::v1::{BackupPolicy, RestoreTarget, SetBackupsRequest};
 
 use super::decryptor::{Finding, Place, marker};
 use super::operator::{
@@ -53,9 +53,11 @@ impl LostHistory {
     }
 
     /// Gives `tenant` a converted database with the id of a lost database, and checks that a restore to the lost history has only the
-    /// `own_databases` that the tenant had then. Leaves the tenant with its former databases and patterns.
+    /// `own_databases` that the tenant had then. Leaves the tenant with its former databases and patterns, and backups paused.
     pub(super) async fn check_restore(&self, set: &ReplicaSet, tenant: &str, own_databases: u32) {
         let client = set.client();
+        // A conversion waits for the log to be shipped, which the store of the lost history refuses.
+        pause_backups(&client).await;
         let name = format!("twin{}", self.backup_id);
         let mut id = create_database(set, &client, &name).await;
         while !self.ids.contains(&id) {
@@ -99,6 +101,12 @@ impl LostHistory {
         }
         set_patterns(vec![format!("{tenant}_*")]).await;
     }
+}
+
+async fn pause_backups(client: &Client) {
+    let policy = BackupPolicy { paused: Some(true), ..BackupPolicy::default() };
+    let request = SetBackupsRequest { policy: Some(policy), ..SetBackupsRequest::default() };
+    eventually(async || client.backups().set(request.clone()).await).await;
 }
 
 /// Creates a database without a tenant, and returns its id.

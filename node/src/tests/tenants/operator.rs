@@ -9,7 +9,7 @@ use coffer_client::Client;
 use coffer_client::tenants::{SetTenantKeyRequest, receipt};
 use coffer_keyring::ClusterId;
 use coffer_keyring::kms::{KeyName, Region};
-use coffer_proto::v1::{BackupStore, KeyPlace, KeyPlaceKind, SetBackupsRequest};
+use coffer_proto::v1::{BackupPolicy, BackupStore, KeyPlace, KeyPlaceKind, SetBackupsRequest};
 
 use super::backup_contents::open_store;
 use super::decryptor::{Place, all_places};
@@ -22,7 +22,9 @@ pub(in crate::tests) async fn set_store(set: &ReplicaSet, name: &str) {
     let directory = set.folder().join(name);
     std::fs::create_dir_all(&directory).unwrap();
     let store = BackupStore { url: directory.display().to_string(), ..BackupStore::default() };
-    let request = SetBackupsRequest { store: Some(store), ..SetBackupsRequest::default() };
+    let policy = BackupPolicy { paused: Some(false), ..BackupPolicy::default() };
+    let request =
+        SetBackupsRequest { store: Some(store), policy: Some(policy), ..SetBackupsRequest::default() };
     eventually(async || client.backups().set(request.clone()).await).await;
     eventually(async || {
         let has_backup = Catalog::read(&open_store(&directory), &set.cluster)?.backups().next().is_some();

@@ -13,6 +13,7 @@ use coffer_commands::Context;
 use coffer_commands::monitor::Monitor;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::takeover;
+use coffer_keys::tenants::{NeededKeys, await_serving};
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
 use coffer_replica::addresses::set_addresses;
@@ -117,7 +118,7 @@ impl AdminService {
         let id = request.get_ref().id;
         let keys = self.rotator.keys.clone();
         let run = move |serving: Arc<Serving>| async move {
-            let serves_tenants = coffer_keys::tenants::await_serving(&keys, &serving, id, &deadline);
+            let serves_tenants = await_serving(&keys, &serving, id, NeededKeys::Most, &deadline);
             membership::promote(serving.clone(), id, serves_tenants, deadline).await
         };
         self.change(&deadline, run).await
