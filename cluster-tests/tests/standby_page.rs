@@ -114,6 +114,10 @@ async fn a_distant_standby_slows_no_write_is_switched_to_and_back_and_takes_over
     eprintln!("the median insert took {without_standby:?} without the standby, and {with_standby:?} with it");
     ensure!(with_standby < without_standby + ROUND_TRIP / 2, "writes wait for the standby: {with_standby:?}");
 
+    let refused =
+        cluster.coffer(&["member", "replace", "4", "5", "db5:27101", "--yes"]).await?.ended_with(1)?;
+    ensure!(refused.stderr.contains("its replacement would vote"), "{refused:?}");
+
     let replica = cluster.kms().cmk().in_region(&Region::parse(FAR)?)?;
     cluster.kms().admin().disable(&replica)?;
     follow(&cluster, drill).await?.ended_with(1)?;

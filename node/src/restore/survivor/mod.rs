@@ -112,6 +112,6 @@ pub(super) fn recover(args: &RecoverArgs) -> Result<(), RestoreError> {
     let next_id = survivor.log.peer_memory().highest_member().max(id) + 1;
     Ok(writeln!(
         out,
-        "start this member, and add new members with empty directories and ids from {next_id} on"
+        "start this member, and add new members with empty directories and ids from {next_id} on, whose cluster.members names member {id}"
     )?)
 }

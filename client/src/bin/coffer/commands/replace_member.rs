@@ -47,6 +47,7 @@ pub async fn run(admin: &Admin, args: &ReplaceMember) -> Result<Vec<Member>, Fai
     if steps.is_empty() {
         return Ok(members);
     }
+    check_may_vote(admin, &members, *old).await?;
     check_new_member(admin, &leader, args).await?;
     if steps.contains(&Step::Remove) {
         confirm(&format!("replace member {old}, whose id can't be reused, by member {new_id}"), *yes)?;
@@ -74,6 +75,22 @@ pub async fn run(admin: &Admin, args: &ReplaceMember) -> Result<Vec<Member>, Fai
         };
     }
     Ok(members)
+}
+
+/// Refuses to replace a learner that has tags, such as a standby, because its replacement would get a vote.
+async fn check_may_vote(admin: &Admin, members: &[Member], old: u64) -> Result<(), Failure> {
+    let Some(learner) = members.iter().find(|member| member.id == old && !member.voter) else {
+        return Ok(());
+    };
+    // A leader of the previous release can't describe its members, and has no tags.
+    let described = admin.describe_members().await.unwrap_or_default();
+    if described.iter().any(|details| details.member.as_ref() == Some(learner) && !details.tags.is_empty()) {
+        return Err(Failure::Refused(format!(
+            "member {old} has tags and no vote, but its replacement would vote: use `coffer member add`, `coffer member tags` and \
+             `coffer member remove {old}`"
+        )));
+    }
+    Ok(())
 }
 
 /// The steps that lead from `members` to the replacement. An old member that answers keeps its vote until the new
