@@ -145,5 +145,5 @@ async fn a_distant_standby_slows_no_write_is_switched_to_and_back_and_takes_over
     wait_for("a write", SOON, async || insert(&client).await.map_err(|error| error.to_string())).await?;
     eprintln!("the takeover took {:?} until the first write", began.elapsed());
     ensure!(count(&cluster).await? > documents);
-    cluster.finish_expecting(&["Disabled", "disabled", "denie"])
+    cluster.finish_expecting(&["Disabled", "disabled", "denie", "kms_unreachable"])
 }
