@@ -121,6 +121,38 @@ async fn one_of_two_voters_repairs_its_admin_database_when_the_operator_restarts
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_repair_succeeds_at_a_restart_once_the_disk_has_room() -> anyhow::Result<()> {
+    let mut cluster = scrubbing("advice-failed-repair").members(2).start().await?;
+    run(&cluster, &["insert", "shop.c", "{}"]).await?;
+    cluster.wait_converged(SOON).await?;
+    cluster.stop_all().await?;
+    cluster.start_all()?;
+    cluster.wait_converged(SOON).await?;
+    let path = database_tables(cluster.member(1), ADMIN)?.pop().context("a table")?;
+    DamagedFile::flip(1, &path, 30)?;
+    until_status_says(cluster.member(1), "waits until a healthy majority").await?;
+
+    let member = cluster.member_mut(1);
+    member.terminate()?;
+    member.exited(SOON).await?;
+    // The second flip undoes the first, so that the database opens, as a large one does whose damaged block no start reads.
+    let table = DamagedFile::flip(1, &path, 30)?.context("the table was compacted")?;
+    member.configure(|settings| _ = settings.text("storage.reserve", "100000GiB"))?;
+    member.start()?;
+    until_status_says(member, "its repair has failed").await?;
+    until_status_says(member, "no room").await?;
+
+    member.terminate()?;
+    member.exited(SOON).await?;
+    member.configure(|settings| _ = settings.text("storage.reserve", "64MiB"))?;
+    member.start()?;
+    until_repaired(&cluster, &[table]).await?;
+    cluster.wait_converged(SOON).await?;
+    check_count(&cluster, "shop.c", 1).await?;
+    cluster.finish_expecting(&[EXPECTED_ERRORS, &["CK0104", "damage", ".sst", "CK0100"]].concat())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_replaces_the_only_member_when_its_admin_database_is_damaged() -> anyhow::Result<()> {
     let mut cluster = ClusterBuilder::new("advice-admin-alone").members(1).start().await?;
     run(&cluster, &["insert", "shop.c", "{}"]).await?;
