@@ -52,7 +52,7 @@ const TABLE: &[Planted] = &[
     planted("snapshot-label-newer", STORAGE, 60, DIFFERS),
     planted("lost-dedupe", STORAGE, 40, DIFFERS),
     planted("own-upsert-id", STORAGE, 40, DIFFERS),
-    planted("skipped-proposal", STORAGE, 40, DIFFERS),
+    planted("skipped-proposal", STORAGE, 200, DIFFERS),
     planted("overlay-survives-term", STORAGE, 60, DIFFERS),
     planted(
         "keystore-rename-unsynced",
