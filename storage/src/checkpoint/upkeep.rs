@@ -83,14 +83,18 @@ fn chores(engine: &Engine) -> [(&'static str, Interval, Work); 6] {
         (
             "reclaim_space",
             |open| stretched(RECLAIM_INTERVAL, open),
-            Box::new(|engine| engine.databases().reclaim_space()),
+            Box::new(|engine| engine.databases().compactions().reclaim_space()),
         ),
         (
             "balance_caches",
             |open| stretched(INTERVAL, open),
             Box::new(|engine| engine.databases().opener().caches.balance()),
         ),
-        ("compact_dead_keys", |_| INTERVAL, Box::new(|engine| engine.databases().compact_dead_keys())),
+        (
+            "compact_dead_keys",
+            |_| INTERVAL,
+            Box::new(|engine| engine.databases().compactions().compact_dead_keys()),
+        ),
         ("measure_analyzers", |open| stretched(INTERVAL, open), Box::new(measure_analyzers)),
         ("measure_space", |_| INTERVAL, Box::new(measure)),
         ("close_databases", |_| INTERVAL, Box::new(close)),

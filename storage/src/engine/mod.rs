@@ -48,7 +48,7 @@ pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub(crate) use databases::Work;
 pub use databases::{
     COPY_DIR, DatabaseMap, DatabaseSlot, Databases, LatePin, OPENING_LIMIT, REPAIR_MARKER, ReadSnapshot,
-    SourceSnapshotName, TenantQueue, database_dir, note_of,
+    SourceSnapshotName, TenantQueue, database_dir, note_of, read_parts, read_sealed_sections,
 };
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};

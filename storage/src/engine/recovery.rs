@@ -97,8 +97,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Makes the directories durable that a killed process has created and not synced. Whoever needs such a directory finds it, and
-    /// would not sync it either.
+    /// Makes the directories durable that a killed process has created and not synced. Later code would find such a directory, and
+    /// so would skip the sync too.
     fn sync_left_directories(&self, generation: u64) -> Result<(), StorageError> {
         let options = self.databases.options();
         let generations = [generation, generation + 1].map(|number| options.generation_dir(number));
@@ -170,7 +170,7 @@ impl Recovery<'_> {
     /// Checks the files of a database that stays closed, whose tables had `noted_bytes` at the checkpoint.
     fn check_closed(&self, id: DatabaseId, noted_bytes: u64) -> Result<(), StorageError> {
         let dir = self.databases.dir(id);
-        self.databases.check_no_repair_marker(id)?;
+        self.databases.isolation().check_no_repair_marker(id)?;
         match self.databases.opener().disk().metadata(&dir.join("CURRENT")) {
             Ok(_) => {}
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {

@@ -53,7 +53,7 @@ impl Repairs {
     /// Closes the damaged databases, and keeps their further writes in their backlogs. A failure of the log stops the member.
     /// Blocks.
     pub fn isolate(&self) {
-        if let Err(error) = self.databases.isolate_damaged()
+        if let Err(error) = self.databases.isolation().isolate_damaged()
             && !self.databases.is_closed()
         {
             self.databases.log().fail(&format!("isolate a damaged database: {error}"));
@@ -75,7 +75,7 @@ impl Repairs {
         let Some(slot) = slot.ok().filter(|slot| slot.is_damaged()) else { return true };
         // After a crash, the files may have writes that are not published yet. A tenant's database waits for that while it is locked.
         let may_be_ahead = slot.lock().is_none() && self.databases.ahead_until().is_some();
-        !may_be_ahead && self.databases.return_to_service(&slot)
+        !may_be_ahead && self.databases.isolation().return_to_service(&slot)
     }
 
     /// All databases, including the admin database.
@@ -99,7 +99,7 @@ impl Repairs {
             _ => Ok(()),
         });
         if checked.is_err_and(|error| self.absorbs(&slot, &error))
-            || self.databases.check_no_repair_marker(id).is_err_and(|error| slot.absorbs(&error))
+            || self.databases.isolation().check_no_repair_marker(id).is_err_and(|error| slot.absorbs(&error))
         {
             return Vec::new();
         }

@@ -16,7 +16,7 @@ use coffer_proto::internal::v1::{CheckpointDatabase, SealedSection};
 use rocksdb::checkpoint::Checkpoint;
 
 use crate::{
-    engine::{DatabaseSlot, Databases, note_of},
+    engine::{DatabaseSlot, Databases, note_of, read_sealed_sections},
     error::StorageError,
     instance::{
         Backlog, BacklogFiles, FixedKey, Image, Remains, RepairStage,
@@ -98,10 +98,14 @@ impl Images {
         }
         // Planted: the files count as complete.
         if !planted!(TenantImageWithoutLog) {
-            databases.read_sealed_sections(self.through + 1..=last, |database, log_id, now_ms, sealed| {
-                let draft = self.drafts.get_mut(&database);
-                draft.map_or(Ok(()), |draft| draft.add(databases, log_id, now_ms, sealed))
-            })?;
+            read_sealed_sections(
+                databases.log(),
+                self.through + 1..=last,
+                |database, log_id, now_ms, sealed| {
+                    let draft = self.drafts.get_mut(&database);
+                    draft.map_or(Ok(()), |draft| draft.add(databases, log_id, now_ms, sealed))
+                },
+            )?;
             self.through = self.through.max(last);
         }
         self.drafts.values_mut().try_for_each(|draft| draft.store(databases))
@@ -243,7 +247,7 @@ impl Draft {
         self.image.note = link_files(databases, &slot, &self.image.dir, Some(&self.backlog))?;
         // Checked last: if the damage was found meanwhile, the backlog and the files may lack writes.
         if !self.image.is_damaged {
-            databases.check_no_repair_marker(slot.id())?;
+            databases.isolation().check_no_repair_marker(slot.id())?;
             self.image.damage.check()?;
             check_table_count(&**databases.opener().disk(), &self.image.dir, self.image.note.tables)?;
         }

@@ -18,7 +18,7 @@ use super::{
     images::{BUDGET, link},
 };
 use crate::{
-    engine::{DatabaseSlot, Databases, Engine, REPAIR_MARKER, SendingGuard},
+    engine::{DatabaseSlot, Databases, Engine, REPAIR_MARKER, SendingGuard, read_parts},
     error::StorageError,
     instance::{
         Backlog, RepairStage,
@@ -62,7 +62,7 @@ impl Repair {
         let engine = self.engine.clone();
         let databases = engine.databases();
         let id = self.slot.id();
-        databases.isolate_damaged()?;
+        databases.isolation().isolate_damaged()?;
         // Most of the log is read while entries are still applied.
         self.catch_up()?;
         {
@@ -92,7 +92,7 @@ impl Repair {
             return Err(StorageError::Closed);
         }
         remove_marker(databases, &self.slot)?;
-        assert!(databases.return_to_service(&self.slot), "nobody opens a damaged database");
+        assert!(databases.isolation().return_to_service(&self.slot), "nobody opens a damaged database");
         Ok(true)
     }
 
@@ -100,7 +100,7 @@ impl Repair {
     fn catch_up(&mut self) -> Result<(), StorageError> {
         let databases = self.engine.databases();
         let last = databases.published_index();
-        databases.read_parts(self.slot.id(), self.through + 1..=last, |log_id, now_ms, part| {
+        read_parts(databases.log(), self.slot.id(), self.through + 1..=last, |log_id, now_ms, part| {
             self.backlog.append(self.copy.note.writes_end, log_id, now_ms, part);
             if self.backlog.unstored_bytes() > BUDGET {
                 self.backlog.store(&self.copy.backlog_files)?;

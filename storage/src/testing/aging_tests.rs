@@ -33,10 +33,10 @@ fn an_index_is_compacted_once_its_scans_have_paid_for_that() {
 
     scan();
     let first = skips();
-    databases.compact_dead_keys();
+    databases.compactions().compact_dead_keys();
     assert!(first >= 2000 && skips() == first, "one scan is not worth a compaction: {first}");
     (0..100).for_each(|_| scan());
-    databases.compact_dead_keys();
+    databases.compactions().compact_dead_keys();
     (0..100).for_each(|_| scan());
     assert_eq!(skips(), 0);
 }
@@ -57,7 +57,7 @@ fn a_small_database_gives_the_space_of_deleted_documents_back() {
     }
     let size_after_upkeep = |node: &TestNode| {
         node.engine.databases().checkpoint().unwrap();
-        node.engine.databases().reclaim_space();
+        node.engine.databases().compactions().reclaim_space();
         node.engine.databases().instance(DatabaseId(db)).unwrap().size_on_disk()
     };
     let full = size_after_upkeep(&node);

@@ -154,7 +154,7 @@ fn drop_collection(node: &mut TestNode, db: u64) {
 
 /// Reclaims space once, and returns whether the files of the database have lost the collection `dropped`.
 fn reclaims(node: &TestNode, db: u64) -> bool {
-    node.engine.databases().reclaim_space();
+    node.engine.databases().compactions().reclaim_space();
     node.engine.databases().instance(DatabaseId(db)).unwrap().size_on_disk() < 4_000_000
 }
 

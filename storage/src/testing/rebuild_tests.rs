@@ -208,7 +208,7 @@ fn a_read_snapshot_of_loaded_data_keeps_what_is_deleted_and_compacted_later() {
     let id = node.engine.databases().id("a").unwrap();
     let snapshot = node.engine.databases().read_snapshot(None);
     assert_eq!(node.run(Action::Delete(delete(id.0, "c", doc! {}))).deleted, 30);
-    node.engine.databases().compact(id, "c").unwrap();
+    node.engine.databases().compactions().compact_collection(id, "c").unwrap();
     let state = snapshot.read(node.engine.databases(), "a").unwrap();
     assert_eq!(find(&node, id.0, "c", doc! {}, |query| query.state = Some(state)).unwrap().len(), 30);
 }

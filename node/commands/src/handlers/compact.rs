@@ -27,7 +27,11 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         move |serving| {
             in_database(serving, &database, "compact a collection", |database| {
                 if !is_dry_run {
-                    return serving.engine.databases().compact(database, &collection);
+                    return serving
+                        .engine
+                        .databases()
+                        .compactions()
+                        .compact_collection(database, &collection);
                 }
                 // What its documents take beyond their own size.
                 let stats = serving.engine.statistics().collection_stats(

@@ -65,9 +65,6 @@ const CONSOLE: &[&[&str]] = &[
 /// The most files of the engine that have methods of one type.
 const MAX_IMPL_FILES: usize = 5;
 
-/// `Databases` is over that limit. Its count may only fall.
-const DATABASES_IMPL_FILES: usize = 7;
-
 /// The code of a file, without comments and tests.
 fn code(file: &Path) -> String {
     let text = fs::read_to_string(file).unwrap();
@@ -221,7 +218,6 @@ fn no_type_of_the_engine_is_spread_over_many_files() {
         }
     }
     assert_eq!(files["Engine"], 1);
-    assert!(files.remove("Databases").unwrap() <= DATABASES_IMPL_FILES);
     files.retain(|_, count| *count > MAX_IMPL_FILES);
     assert!(files.is_empty(), "{files:?}");
 }

@@ -17,7 +17,7 @@
 //!   `slot.lock()` takes no mutex: it returns the `Lock` that every tenant's database has, locked or not.
 //! - A database's *backlog* has committed writes that its files may lack, one *part* for each log entry. New parts are in
 //!   memory until a checkpoint stores them in a file.
-//! - A database is *damaged* if its files are corrupted or unreadable. It then counts as locked, and its
+//! - A database is *damaged* if its files are corrupted or unreadable. The database then counts as locked, and its
 //!   instance as closed. *Isolating* it rebuilds its backlog from the log.
 //! - The *structure lock* is a mutex that keeps other threads from dropping, closing or replacing a database.
 //! - `planted!` marks a deliberate bug that tests must detect. It is always false outside chaos builds.
@@ -114,7 +114,7 @@ impl Databases {
         loop {
             // A damaged database can't be flushed. Isolating it moves its unflushed writes to its backlog, which the
             // checkpoint makes durable.
-            self.isolate_damaged()?;
+            self.isolation().isolate_damaged()?;
             match self.try_checkpoint(&is_over) {
                 Err(StorageError::Busy(_)) => {}
                 result => return result,
@@ -236,7 +236,7 @@ impl Databases {
     ///
     /// Returns the removed instance, which is not closed yet: when a tenant is locked, the caller withdraws the key
     /// first and then closes the instance, so that its readers see a lock and not a drop. Returns `None` if the
-    /// database is not open or is damaged. A damaged database is left to [`Self::isolate_damaged`].
+    /// database is not open or is damaged. A damaged database is left to [`super::Isolation::isolate_damaged`].
     ///
     /// # Errors
     /// The disk fails: the member must stop.

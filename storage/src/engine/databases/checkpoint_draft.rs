@@ -18,7 +18,9 @@ use std::{
 use coffer_keyring::{DataKey, DatabaseId, KeyOwner, planted};
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord, command::Action};
 
-use super::{DatabaseSlot, Databases, checkpoint::unflushed_bytes, for_all, note::stats_end, note_of};
+use super::{
+    DatabaseSlot, Databases, checkpoint::unflushed_bytes, for_all, note::stats_end, note_of, read_commands,
+};
 use crate::{
     encrypted_fs::KeySource,
     engine::records::{ADMIN, databases_of},
@@ -122,7 +124,8 @@ impl<'a> Draft<'a> {
         }
         let fits =
             |entry: &Entry| entry.backlog.bytes_beyond(entry.note.writes_end) <= thresholds.backlog_bytes;
-        let read = databases.read_commands(
+        let read = read_commands(
+            databases.log(),
             databases.log.checkpoint_end()..=self.through.index,
             |log_id, command| {
                 let Some(Action::Effects(effects)) = &command.action else {
@@ -326,7 +329,7 @@ fn absorb(databases: &Databases, slot: &Arc<DatabaseSlot>, error: StorageError) 
         return Ok(());
     }
     // An interrupted repair may have destroyed the key of the range.
-    if databases.check_no_repair_marker(slot.id()).is_err_and(|marker| slot.absorbs(&marker)) {
+    if databases.isolation().check_no_repair_marker(slot.id()).is_err_and(|marker| slot.absorbs(&marker)) {
         return Ok(());
     }
     if !error.is_corruption() && !error.is_bad_sector() {

@@ -42,12 +42,16 @@ const BYTES_PER_SKIP: u64 = 8;
 /// The RocksDB property with the sequence number of the oldest snapshot.
 const OLDEST_SNAPSHOT_SEQUENCE: &str = "rocksdb.oldest-snapshot-sequence";
 
-impl Databases {
+/// Runs the compactions that free disk space and speed scans up.
+#[derive(Clone, Copy)]
+pub struct Compactions<'a>(pub(super) &'a Databases);
+
+impl Compactions<'_> {
     /// Frees disk space in the open databases that have changed. Compacts new dead ranges, small databases that consist mostly
-    /// of deleted keys, and the databases of tenants that are over their quota. Blocks; [`Self::end_rewrites`] cancels the
+    /// of deleted keys, and the databases of tenants that are over their quota. Blocks; [`Databases::end_rewrites`] cancels the
     /// compactions.
-    pub(crate) fn reclaim_space(&self) {
-        let unfinished = self.work_queues().search(Work::Space, |slot, instance| {
+    pub(crate) fn reclaim_space(self) {
+        let unfinished = self.0.work_queues().search(Work::Space, |slot, instance| {
             if let Err(error) = self.reclaim(instance) {
                 // Logging is enough here: a failing disk also fails the next write, which stops the member.
                 tracing::debug!(%error, "the space of dropped data was not reclaimed");
@@ -69,18 +73,18 @@ impl Databases {
     /// compaction would take. With this rule, scans and compactions together cost at most about twice as much as with
     /// the best possible schedule.
     ///
-    /// Compacts nothing while the disk is short of space. Blocks; [`Self::end_rewrites`] cancels the compactions.
-    pub(crate) fn compact_dead_keys(&self) {
-        let min_skips = self.options.thresholds.compaction_skips;
-        let slowed = std::mem::take(&mut *self.opener.slowed.lock());
-        for id in slowed.into_iter().take_while(|_| self.space.room() == Room::Enough) {
-            let slot = self.map().get(id);
+    /// Compacts nothing while the disk is short of space. Blocks; [`Databases::end_rewrites`] cancels the compactions.
+    pub(crate) fn compact_dead_keys(self) {
+        let min_skips = self.0.options.thresholds.compaction_skips;
+        let slowed = std::mem::take(&mut *self.0.opener.slowed.lock());
+        for id in slowed.into_iter().take_while(|_| self.0.space.room() == Room::Enough) {
+            let slot = self.0.map().get(id);
             let Some(instance) = slot.ok().and_then(|slot| slot.instance()) else { continue };
             for (range, skips) in instance.dead_keys().skipped_ranges(min_skips) {
                 let own_bytes = approximate_size(instance.db(), &range.start, &range.end).unwrap_or(0);
                 // Estimate what the compaction would write: the memtables, the range, and the first level.
                 let bytes = instance.memory() + instance.size_on_disk().min(own_bytes + FIRST_LEVEL_BYTES);
-                if skips >= min_skips + bytes / BYTES_PER_SKIP && !self.is_stopping() {
+                if skips >= min_skips + bytes / BYTES_PER_SKIP && !self.0.is_stopping() {
                     compact_range(instance.db(), &range);
                     instance.dead_keys().note_compacted(&range);
                 }
@@ -93,8 +97,12 @@ impl Databases {
     ///
     /// # Errors
     /// The database does not exist or is locked, or the disk fails.
-    pub fn compact(&self, database: DatabaseId, collection: &str) -> Result<Option<u64>, StorageError> {
-        let state = self.state(database)?;
+    pub fn compact_collection(
+        self,
+        database: DatabaseId,
+        collection: &str,
+    ) -> Result<Option<u64>, StorageError> {
+        let state = self.0.state(database)?;
         let Some(id) = state.collection(collection)?.map(|record| CollectionId(record.id)) else {
             return Ok(None);
         };
@@ -105,7 +113,7 @@ impl Databases {
         let before = instance.size_on_disk();
         let entries = catalog.entry_prefixes();
         for prefix in
-            entries.chain([Key::documents(id), Key::sequence(id, &[])]).take_while(|_| !self.is_stopping())
+            entries.chain([Key::documents(id), Key::sequence(id, &[])]).take_while(|_| !self.0.is_stopping())
         {
             compact_range(instance.db(), &(prefix.clone()..Key::after_prefix(&prefix)));
         }
@@ -114,14 +122,14 @@ impl Databases {
 
     /// Compacts the pending dead ranges of one database, unless they must wait for a snapshot to end, for room on the
     /// disk, or for the pause after a failure.
-    fn reclaim(&self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {
+    fn reclaim(self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {
         let mut pending = instance.dead_keys().pending_ranges();
         // Later deletions are not taken while earlier ones wait for a snapshot. Otherwise a database that always has
         // some snapshot, and keeps trimming events, would wait forever.
         if pending.deleted_at.is_none() {
             let is_due = instance.take_deleted_ranges()
                 || pending.retry.is_some_and(|retry| retry.due <= Instant::now())
-                || (pending.has_small_ranges && self.space.room() != Room::Enough);
+                || (pending.has_small_ranges && self.0.space.room() != Room::Enough);
             pending.deleted_at = is_due.then(|| instance.db().latest_sequence_number());
         }
         let Some(deleted_at) = pending.deleted_at else { return Ok(()) };
@@ -129,9 +137,9 @@ impl Databases {
             return Ok(());
         }
         let ranges = large_dead_ranges(instance)?;
-        let is_short = !ranges.is_empty() && self.space.measure() != Room::Enough;
+        let is_short = !ranges.is_empty() && self.0.space.measure() != Room::Enough;
         // A compaction begins with a flush, and a flush that finds no space stops the member.
-        if is_short && !self.has_room_for_flush() {
+        if is_short && !self.0.has_room_for_flush() {
             return Ok(());
         }
         pending.deleted_at = None;
@@ -144,13 +152,13 @@ impl Databases {
         {
             return Ok(());
         }
-        let loan = if is_short { self.space.lend_reserve(instance.db().path()) } else { None };
+        let loan = if is_short { self.0.space.lend_reserve(instance.db().path()) } else { None };
         if is_short && loan.is_none() {
             pending.note_failure(dead_bytes);
             return Ok(());
         }
         let mut left_bytes = 0;
-        for (range, first_bytes) in ranges.iter().take_while(|_| !self.is_stopping()) {
+        for (range, first_bytes) in ranges.iter().take_while(|_| !self.0.is_stopping()) {
             // Measure again, because the compaction of an earlier range may have covered this one.
             let measure =
                 || approximate_size(instance.db(), &range.start, &range.end).unwrap_or(*first_bytes);
@@ -293,7 +301,7 @@ mod tests {
         }
         node.run(insert(db, "a", &[doc! {"_id": -1, "pad": "x".repeat(40_000)}]));
         node.engine.databases().checkpoint().unwrap();
-        node.engine.databases().reclaim_space();
+        node.engine.databases().compactions().reclaim_space();
         let size =
             |node: &TestNode| node.engine.databases().state(DatabaseId(db)).unwrap().instance.size_on_disk();
         for (name, restarts) in [("a", false), ("c", true)] {
@@ -305,7 +313,7 @@ mod tests {
                 node = TestNode::open(dir.path(), 1);
             }
             let before = size(&node);
-            node.engine.databases().reclaim_space();
+            node.engine.databases().compactions().reclaim_space();
             assert!(size(&node) + 1_900_000 < before, "{} of {before} bytes are left", size(&node));
         }
         let kept =

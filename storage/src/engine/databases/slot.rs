@@ -83,7 +83,7 @@ struct SlotState {
 }
 
 impl DatabaseSlot {
-    /// Creates the slot of a database that is already open, and has no backlog. Its damage will be listed in `damaged`.
+    /// Creates the slot of a database that is already open, and has no backlog. Any damage of the database will be listed in `damaged`.
     pub fn open(instance: Arc<DatabaseInstance>, damaged: &Arc<DamageList>) -> Self {
         let note = CheckpointDatabase {
             database_id: instance.id().0,

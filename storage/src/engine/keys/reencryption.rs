@@ -160,7 +160,7 @@ impl Candidate {
         let is_suitable = slot.lock().is_some_and(|lock| !lock.is_locked())
             && conversion.is_none_or(|conversion| !conversion.has_earlier_files)
             && slot.size() <= max_bytes
-            && databases.check_no_repair_marker(id).is_ok();
+            && databases.isolation().check_no_repair_marker(id).is_ok();
         let Some(key) = databases.keyring().current(KeyOwner::Database(id)).filter(|_| is_suitable) else {
             return Ok(None);
         };

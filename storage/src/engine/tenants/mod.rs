@@ -228,7 +228,7 @@ impl Tenants {
             self.stop_on_fault("flush a tenant's database", unloaded);
             self.transactions.conflicts().forget_keys(slot.id());
         }
-        self.stop_on_fault("isolate a damaged database", self.databases.isolate_damaged());
+        self.stop_on_fault("isolate a damaged database", self.databases.isolation().isolate_damaged());
         key.withdraw(refusal);
         instances.iter().for_each(|instance| instance.close());
         self.databases.forget_closed_versions();

@@ -18,16 +18,19 @@
 
 mod deferred_syncs;
 mod incoming;
+mod link;
 mod positions;
 mod receiver;
 mod record;
 mod sender;
 mod source_snapshot;
+mod transfer;
 
+pub use link::CopyLink;
 pub use receiver::CopyReceiver;
 pub(super) use receiver::SingleCopy;
 pub(crate) use record::{remove_overtaken_copy, reseal_copy};
-pub use sender::{CopyLink, CopySender};
+pub use sender::CopySender;
 pub use source_snapshot::read_export;
 
 use crate::error::StorageError;

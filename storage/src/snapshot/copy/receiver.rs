@@ -214,7 +214,7 @@ impl CopyReceiver {
         })
     }
 
-    /// Checks that the saved databases are those after the last entry of `meta`.
+    /// Checks that the saved databases are the databases that exist after the last entry of `meta`.
     fn check_position(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let through = self.saved.through;
         let is_beyond =

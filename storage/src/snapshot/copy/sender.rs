@@ -9,13 +9,15 @@ use std::{
 use bytes::Bytes;
 use coffer_keyring::{DatabaseId, KeyOwner, planted};
 use coffer_proto::internal::v1::{
-    CheckpointDatabase, CopiedDatabase, CopyAnswer, CopyApply, CopyBegin, CopyChunk, CopyDiscard, CopySave,
-    CopySections, CopyState, PartialCopy, ReadExportRequest, SnapshotHeader, copy_step::Step,
+    CheckpointDatabase, CopiedDatabase, CopyAnswer, CopyApply, CopyBegin, CopyDiscard, CopySave,
+    CopySections, CopyState, PartialCopy, SnapshotHeader, copy_step::Step,
 };
 
 use super::{
+    CopyLink,
     positions::{LogExtract, Position, Positions},
     source_snapshot::SourceSnapshot,
+    transfer::{Source, Transfer},
 };
 use crate::{
     Room,
@@ -33,27 +35,7 @@ const SAVES: u64 = 50;
 const FIRST_SAVE: Duration = Duration::from_secs(2);
 const LONGEST_SAVE: Duration = Duration::from_mins(5);
 
-/// A leader waits for the former leader with a half-sent database as long as sending that half again would take, within these limits.
-const MIN_SOURCE_WAIT: Duration = Duration::from_secs(5);
-const MAX_SOURCE_WAIT: Duration = Duration::from_mins(10);
-
 const ADMIN_DAMAGED: &str = "this member's admin database is damaged";
-
-/// The way to the receiver of a copy, and to former leaders. All methods block, and fail with `Cancelled` once the link has ended.
-pub trait CopyLink {
-    /// Sends a step as soon as the link has room for it.
-    fn send(&mut self, step: Step) -> Result<(), StorageError>;
-
-    /// Sends a step, and waits until the receiver has carried it out.
-    fn call(&mut self, step: Step) -> Result<CopyAnswer, StorageError>;
-
-    /// Has the member `source` run [`read_export`](super::read_export). Returns `None`, after a pause, if it doesn't answer.
-    fn read_export(
-        &mut self,
-        source: u64,
-        request: ReadExportRequest,
-    ) -> Result<Option<Vec<CopyChunk>>, StorageError>;
-}
 
 /// Sends a copy, or the rest of one. All methods block. After an error, a new sender continues from the receiver's last save.
 pub struct CopySender {
@@ -76,25 +58,6 @@ pub struct CopySender {
     kept_log: SendingGuard,
 }
 
-struct Transfer {
-    name: SourceSnapshotName,
-    source: Source,
-    /// The key at which the next chunk begins.
-    next: Bytes,
-    /// About how large its source snapshot is, and how much of that was sent. The database's later writes are sent as
-    /// sections.
-    export_bytes: u64,
-    file_bytes: u64,
-    began: Instant,
-    /// The time that earlier senders have spent on it.
-    earlier: Duration,
-}
-
-enum Source {
-    Own(SourceSnapshot),
-    FormerLeader { id: u64, fetched: VecDeque<CopyChunk>, silent_since: Option<Instant> },
-}
-
 struct LastSave {
     at: Instant,
     /// The time after which the next save is due.
@@ -102,52 +65,6 @@ struct LastSave {
     /// The bytes that were sent since, and those of the log that were passed.
     sent_bytes: u64,
     log_bytes: u64,
-}
-
-impl Transfer {
-    fn new(name: SourceSnapshotName, source: Source, export_bytes: u64, partial: &PartialCopy) -> Self {
-        let earlier = Duration::from_millis(partial.spent_ms);
-        Self {
-            name,
-            source,
-            next: partial.next.clone(),
-            export_bytes,
-            file_bytes: 0,
-            began: Instant::now(),
-            earlier,
-        }
-    }
-
-    /// The next chunk; `None` if a former leader has it, and may still come back.
-    fn read(&mut self, link: &mut impl CopyLink) -> Result<Option<CopyChunk>, StorageError> {
-        let (id, fetched, silent_since) = match &mut self.source {
-            Source::Own(source_snapshot) => return source_snapshot.read(&self.next).map(Some),
-            Source::FormerLeader { id, fetched, silent_since } => (*id, fetched, silent_since),
-        };
-        if fetched.is_empty() {
-            let SourceSnapshotName { receiver: receiver_id, database, id: export_id } = self.name;
-            let request = ReadExportRequest {
-                receiver_id,
-                database_id: database.0,
-                export_id,
-                from: self.next.clone(),
-            };
-            if let Some(chunks) = link.read_export(id, request)? {
-                *fetched = chunks.into();
-                *silent_since = None;
-            } else {
-                let since = *silent_since.get_or_insert_with(Instant::now);
-                let spent = self.earlier + (since - self.began);
-                if since.elapsed() < spent.clamp(MIN_SOURCE_WAIT, MAX_SOURCE_WAIT) {
-                    return Ok(None);
-                }
-            }
-        }
-        fetched
-            .pop_front()
-            .map(Some)
-            .ok_or(StorageError::Busy("the former leader can't send the rest of a database"))
-    }
 }
 
 impl CopySender {
@@ -584,10 +501,7 @@ impl CopySender {
         if source_snapshot != self.saved_source_snapshot {
             source_snapshot.map_or(Ok(()), |name| databases.source_snapshots().keep(name))?;
         }
-        let spent = self
-            .current
-            .as_ref()
-            .map_or(Duration::ZERO, |transfer| transfer.earlier + transfer.began.elapsed());
+        let spent = self.current.as_ref().map_or(Duration::ZERO, Transfer::spent);
         let answer =
             link.call(Step::Save(CopySave { through: self.through, spent_ms: spent.as_millis() as u64 }))?;
         if let Some(former) = std::mem::replace(&mut self.saved_source_snapshot, source_snapshot)

@@ -74,7 +74,7 @@ impl SourceSnapshot {
                 None => {
                     images::link_files(databases, &slot, &dir, None)?;
                     // Checked last: if the damage was found meanwhile, the files may lack writes.
-                    databases.check_no_repair_marker(slot.id())?;
+                    databases.isolation().check_no_repair_marker(slot.id())?;
                     slot.damage().check()?;
                 }
             }
