@@ -8,12 +8,10 @@ use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_replica::Serving;
 use coffer_replica::jobs::{Job, Jobs, Next, Step};
+use coffer_replica::tags::LATE_SECONDS;
 
 /// The pause between two looks at the standbys.
 const INTERVAL: Duration = Duration::from_secs(1);
-
-/// A standby that is this many seconds behind is late.
-const LATE_SECONDS: u64 = 20;
 
 /// For how long a standby must be late or silent before the alert opens. A restart of the standby takes less.
 const GRACE: Duration = Duration::from_secs(10);

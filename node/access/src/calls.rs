@@ -117,6 +117,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "BackupPeers/TryStore",
             "Members/AwaitApplied",
             "Members/CheckKms",
+            "Members/CheckSuccessor",
             "Members/DoKeyWork",
             "Members/Forward",
             "Members/HashDatabase",

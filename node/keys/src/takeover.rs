@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use coffer_keyring::TenantId;
 use coffer_keyring::health::{Verdict, probe};
-use coffer_keyring::kms::{KeyName, help_codes};
-use coffer_proto::internal::v1::{CheckKmsRequest, KmsProblem, TenantRecord};
+use coffer_keyring::kms::KeyName;
+use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::message;
 use coffer_proto::v1::{TakeoverCheck, TenantState};
+use coffer_replica::tags::LATE_SECONDS;
 use coffer_replica::{Deadline, PeerCall, Refusal, ServiceError, Serving};
 use coffer_storage::{ADMIN, StorageError};
 use futures::{StreamExt, stream};
@@ -16,64 +17,34 @@ use prost::Message;
 
 use crate::Keys;
 use crate::settings::CHECK_LIMIT;
-use crate::tenants::{NeededKeys, await_serving, store, try_key};
-
-/// A standby whose newest writes are older than this fails the drill.
-const MAX_BEHIND_MS: i64 = 20_000;
+use crate::tenants::{store, try_key};
 
 /// How many tenants' keys are tried at once.
 const TENANTS_AT_ONCE: usize = 32;
 
-/// How many problems a finding names. It counts all of them.
+/// How many problems a finding names. The finding's count includes the other problems.
 const NAMED_PROBLEMS: usize = 10;
 
-const TIME_IS_UP: &str = "the time is up: repeat the drill with a longer --timeout";
+const TIME_IS_UP: &str = "the time is up: repeat the command with a longer --timeout";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a check has found: `Err` if the check has failed.
 type Finding = Result<String, String>;
 
-/// On the leader: checks that the member `id` can use the customer key in its `region`, and can serve the tenants.
+/// Runs the checks of a drill that a switchover to `region` depends on. The former voters stay reachable after a switchover, so a tenant's
+/// key may be in their Region, and they repair any damaged database.
 ///
 /// # Errors
-/// What that member lacks.
-pub async fn check_successor(
+/// The finding of the first check that has failed.
+pub async fn check_as_successor(
     keys: &Keys,
     serving: &Serving,
-    id: u64,
     region: &str,
     deadline: &Deadline,
 ) -> Result<(), String> {
-    if serving.keyring.encryption_enabled() {
-        let has_replicas = keys.access.wrap().is_some_and(|wrap| wrap.cmk.as_arn().is_some());
-        if has_replicas && !keys.access.regions().iter().any(|known| known.as_str() == region) {
-            return Err(no_replica_in(region));
-        }
-        let settings = Some((*keys.access.settings()).clone());
-        let request = CheckKmsRequest { settings: settings.clone(), current: settings };
-        let asked = async {
-            PeerCall::new(&keys.member, id, deadline.within(CHECK_LIMIT).left())?.check_kms(request).await
-        };
-        let problems =
-            asked.await.map_err(|error| format!("it did not test the customer key ({error})"))?.problems;
-        // The new voters will depend on their own Region. An outage of any other Region, even of the key's home, is a reason to switch over.
-        let is_outage_elsewhere = |found: &KmsProblem| {
-            has_replicas && !found.region.is_empty() && found.help_code == help_codes::UNREACHABLE
-        };
-        let is_obstacle =
-            |found: &&KmsProblem| found.region == region || !(found.warning || is_outage_elsewhere(found));
-        if let Some(found) = problems.iter().find(is_obstacle) {
-            return Err(format!("the customer key doesn't work there: {} {}", found.region, found.problem));
-        }
-    }
-    await_serving(keys, serving, id, NeededKeys::All, deadline).await
-}
-
-fn no_replica_in(region: &str) -> String {
-    format!(
-        "the key settings have no replica of the customer key in {region}: replicate the key, and add that Region with `coffer kms set-region`"
-    )
+    check_key(keys, region).await?;
+    check_tenants(keys, serving, &[], deadline).await.map(drop)
 }
 
 /// Runs the checks of a drill on this member.
@@ -91,12 +62,7 @@ pub async fn rehearse(
         let why = "this member is no standby, which is a learner whose tag `region` no voter has: see `coffer member tags`";
         return Err(Refusal::not_now(why).into());
     };
-    if let Some(id) = view.membership().voter_ids().find(|id| tags.region(*id).is_none()) {
-        let why = format!(
-            "the drill can't tell what would be lost with member {id}: run `coffer member tags {id} region=REGION` first"
-        );
-        return Err(Refusal::not_now(why).into());
-    }
+    tags.check_voters_have_regions(view.membership())?;
     let home = Vec::from_iter(tags.home_regions(view.membership()));
     let findings = [
         ("log", check_log(keys, serving)),
@@ -116,23 +82,28 @@ pub async fn rehearse(
 
 fn check_log(keys: &Keys, serving: &Serving) -> Finding {
     match keys.member.freshness().current_at_ms(serving.engine.databases().published_index()) {
-        0 => Err("it has not caught up with a leader since its start".to_owned()),
+        0 => Err("the standby has not caught up with a leader since its start".to_owned()),
         current_at_ms => {
             let behind_ms = (keys.member.now_ms() - current_at_ms).max(0);
-            let text = format!("it has all writes that are older than {behind_ms} ms");
-            if behind_ms < MAX_BEHIND_MS { Ok(text) } else { Err(text) }
+            let text = format!("the standby has all writes that are older than {behind_ms} ms");
+            if behind_ms.cast_unsigned() < 1000 * LATE_SECONDS { Ok(text) } else { Err(text) }
         }
     }
 }
 
-/// Has the key service in `region` decrypt this member's stored master key, as it would for a takeover.
+/// Has the key service in `region` decrypt this member's stored master key, as a takeover would.
 async fn check_key(keys: &Keys, region: &str) -> Finding {
     let Some(wrap) = keys.access.wrap() else { return Ok("encryption is off".to_owned()) };
     let regions = keys.access.regions();
     let asked = match regions.iter().find(|known| known.as_str() == region) {
         Some(own) => own,
         None if wrap.cmk.as_arn().is_none() => &wrap.region,
-        None => return Err(no_replica_in(region)),
+        None => {
+            return Err(format!(
+                "the key settings have no replica of the customer key in {region}: replicate the key, and add that Region with \
+                 `coffer kms set-region`"
+            ));
+        }
     };
     let outcome = probe(keys.access.kms().as_ref(), &wrap, asked).await;
     match outcome.error.filter(|_| outcome.verdict != Verdict::Accessible) {
@@ -218,7 +189,7 @@ async fn check_databases(serving: &Arc<Serving>, deadline: Deadline) -> Finding 
 /// The finding for `count` things, which `noun` names, of which some have `problems`.
 fn summary(mut problems: Vec<String>, count: usize, noun: &str) -> Finding {
     if problems.is_empty() {
-        return Ok(format!("it can serve whatever the leader can of {count} {noun}"));
+        return Ok(format!("the standby can serve whatever the leader can of {count} {noun}"));
     }
     let failed = problems.len();
     problems.truncate(NAMED_PROBLEMS);

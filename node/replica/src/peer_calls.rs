@@ -135,6 +135,17 @@ impl PeerCall {
         Ok(within(self.limit, self.stub.try_tenant_key(request)).await?.problem)
     }
 
+    /// Asks the peer whether the peer could serve with the keys that work in `region`, and gives the peer's checks nine tenths of the time
+    /// limit. Returns the peer's description of the problem, or an empty string on success.
+    ///
+    /// # Errors
+    /// The peer did not answer in time, or refused the call.
+    pub async fn check_successor(&mut self, region: &str) -> Result<String, PeerCallError> {
+        let limit_ms = self.limit.mul_f32(0.9).as_millis() as u64;
+        let request = self.route.request(pb::CheckSuccessorRequest { region: region.to_owned(), limit_ms });
+        Ok(within(self.limit, self.stub.check_successor(request)).await?.problem)
+    }
+
     /// Asks the peer to hash a database, so that the leader can compare the members' data.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use openraft::ChangeMembers;
 use crate::error::{LeaderHint, ServiceError};
 use crate::member::Member;
 use crate::membership::{await_log, check_majority_without, leading, outcome, promote, refused};
+use crate::peer_calls::PeerCall;
 use crate::serving::Serving;
 use crate::tags::MemberTags;
 use crate::time::Deadline;
@@ -35,27 +36,45 @@ fn new_voters(
                 .to_owned(),
         ));
     }
-    match membership.voter_ids().find(|id| tags.region(*id).is_none() || !tags.is_electable(*id)) {
-        Some(id) => Err(refused(format!(
-            "a switchover back would not give member {id} its vote again: run `coffer member tags {id} region=REGION` first"
-        ))),
-        None => Ok(voters),
+    tags.check_voters_have_regions(membership)?;
+    Ok(voters)
+}
+
+/// Has the member `id` apply the log, and then check its access to the keys in `region`.
+///
+/// # Errors
+/// The reason why that member can't take over.
+async fn check_successor(
+    member: &Member,
+    serving: &Serving,
+    id: u64,
+    region: &str,
+    deadline: &Deadline,
+) -> Result<(), String> {
+    let asked = async {
+        let index = serving.engine.databases().published_index();
+        PeerCall::new(member, id, deadline.left())?.await_applied(index).await?;
+        PeerCall::new(member, id, deadline.left())?.check_successor(region).await
+    };
+    match asked.await {
+        Ok(problem) if problem.is_empty() => Ok(()),
+        Ok(problem) => Err(problem),
+        Err(error) => Err(format!("the member did not test its keys ({error})")),
     }
 }
 
-/// Carries out this leader's part of a switchover to `region`. `check` is awaited for each member that gets a vote, before the first change.
+/// Carries out this leader's part of a switchover to `region`. Each member that gets a vote is checked before the first change.
 ///
-/// A leader outside the Region ends by transferring its leadership, and returns `NotLeader`. Its successor takes its vote when the client
+/// A leader outside the Region ends by transferring its leadership, and returns `NotLeader`. The next leader takes the former leader's vote when the client
 /// repeats the call there.
 ///
 /// # Errors
-/// `Membership` if a member of the Region doesn't answer, has not caught up, or fails `check`. Otherwise, this member can't confirm that it
-/// leads, or the outcome of a change is unknown.
-pub async fn switch_over<F: Future<Output = Result<(), String>>>(
+/// `Membership` if a member of the Region doesn't answer, has not caught up, or can't use a key. Otherwise, this member can't confirm its
+/// leadership, or the outcome of a change is unknown.
+pub async fn switch_over(
     member: &Member,
     serving: Arc<Serving>,
     region: &str,
-    check: impl Fn(u64) -> F,
     deadline: Deadline,
 ) -> Result<(), ServiceError> {
     let metrics = leading(&serving.raft, &deadline).await?;
@@ -64,14 +83,14 @@ pub async fn switch_over<F: Future<Output = Result<(), String>>>(
     let old = BTreeSet::from_iter(membership.voter_ids());
     for id in new.difference(&old) {
         await_log(&serving, *id, &deadline).await?;
-        check(*id)
+        check_successor(member, &serving, *id, region, &deadline)
             .await
             .map_err(|why| refused(format!("member {id} can't take over, so no vote was moved: {why}")))?;
     }
     for id in new.difference(&old) {
         promote(serving.clone(), *id, std::future::ready(Ok(())), deadline).await?;
     }
-    // From here on each write waits for the new Region, which therefore has nearly the whole log when it takes the leadership.
+    // From here on each write waits for the new Region, which therefore has nearly the whole log at the transfer.
     for id in old.difference(&new).filter(|id| **id != metrics.id) {
         check_majority_without(&serving.raft, *id, &deadline).await?;
         let demotion =

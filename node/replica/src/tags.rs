@@ -1,7 +1,7 @@
 //! The tags of members, by which drivers select members, and by which the replica set knows its *standbys*.
 //!
 //! A standby is a learner whose tag `region` no voter has. A member whose tag `nodeType` is not `ELECTABLE`, such as `ANALYTICS`, is never
-//! a standby. Those names are the ones that applications know from MongoDB Atlas.
+//! a standby. Both tags have the names that applications know from MongoDB Atlas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,8 +19,11 @@ use crate::serving::Serving;
 use crate::system_records::{Expect, put};
 use crate::time::Deadline;
 
-/// The id of the record. Its kind is that of backups, because a restored replica set has other members, and must not inherit the record.
+/// The id of the record of tags. The record has the kind `Backup`, because a restored replica set has other members, and must not inherit the record.
 const RECORD: &str = "memberTags";
+
+/// A standby that is this many seconds behind is late: the leader raises an alert, and the standby fails a drill.
+pub const LATE_SECONDS: u64 = 20;
 
 /// The most tags of one member.
 const MAX_TAGS: usize = 16;
@@ -36,7 +39,7 @@ pub type Tags = BTreeMap<String, String>;
 pub struct MemberTags(BTreeMap<u64, Tags>);
 
 impl MemberTags {
-    /// Reads the tags from this member's applied state. Also returns the condition for replacing them.
+    /// Reads the tags from this member's applied state. Also returns the condition for replacing the record.
     fn read(engine: &Engine) -> Result<(Self, Expect), StorageError> {
         let Some(stored) = engine.system().record(SystemKind::Backup, RECORD)? else {
             return Ok((Self::default(), Expect::Absent));
@@ -80,6 +83,20 @@ impl MemberTags {
         membership.voter_ids().filter_map(|id| self.region(id)).collect()
     }
 
+    /// Checks that each voter in `membership` would be a standby after losing its vote. Otherwise a drill can't tell what would be lost with
+    /// the home Region, and a switchover could not be reversed.
+    ///
+    /// # Errors
+    /// A voter has no tag `region`, or is not electable.
+    pub fn check_voters_have_regions(&self, membership: &Membership) -> Result<(), ServiceError> {
+        match membership.voter_ids().find(|id| self.region(*id).is_none() || !self.is_electable(*id)) {
+            Some(id) => Err(refused(format!(
+                "member {id} votes, but is not tagged as an electable member of a Region: run `coffer member tags {id} region=REGION` first"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Whether a switchover may give the member `id` a vote.
     pub(crate) fn is_electable(&self, id: u64) -> bool {
         self.0.get(&id).and_then(|tags| tags.get("nodeType")).is_none_or(|kind| kind == "ELECTABLE")
@@ -102,7 +119,7 @@ impl Serving {
         self.tags.lock().clone()
     }
 
-    /// Reads the tags from this member's applied state, and returns them.
+    /// Reads and returns the tags in this member's applied state.
     ///
     /// # Errors
     /// The record is unreadable.
@@ -136,7 +153,7 @@ fn read_failed(error: StorageError) -> ServiceError {
     ServiceError::from_storage("read the tags of members", &error)
 }
 
-/// Replaces the tags of the member `id`, and forgets those of former members.
+/// Replaces the tags of the member `id`, and forgets the tags of former members.
 ///
 /// # Errors
 /// A tag is invalid, the member doesn't exist, or this member doesn't lead.

@@ -7,6 +7,8 @@ use bson::doc;
 use coffer_client::Client;
 use coffer_client::status::MemberDetails;
 use coffer_client::tenants::CreateTenantRequest;
+use coffer_keyring::MemberId;
+use coffer_keyring::kms::local::LocalFault;
 use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::v1::kms_change_request::Change;
 use coffer_proto::v1::{KmsChangeRequest, SetCmk};
@@ -184,6 +186,32 @@ async fn a_switchover_checks_first_spares_an_analytics_member_and_can_be_reverse
     assert_eq!(voters(&client.admin().switch_over(HOME).await.unwrap()), [1, 2, 3]);
     assert_eq!(voters(&client.admin().switch_over(HOME).await.unwrap()), [1, 2, 3]);
     assert_eq!(count(&client, "shop").await.unwrap(), 2);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_switchover_needs_every_tenant_key_that_the_leader_gets() {
+    let (set, client) = start().await;
+    add_far_region(&set).await;
+    until_failing(&set, &[]).await;
+    let region = Region::parse("ap-south-1").unwrap();
+    let key = set.kms_admin().create(&region, false).unwrap().to_string();
+    let request = CreateTenantRequest {
+        name: "acme".to_owned(),
+        key,
+        databases: vec!["acme_*".to_owned()],
+        ..Default::default()
+    };
+    client.tenants().create(request).await.unwrap();
+    insert(&client, "acme_shop", vec![doc! {}]).await;
+
+    set.kms_admin().set_fault_for(MemberId(4), &region, LocalFault::Denied).unwrap();
+    let refusal = client.admin().switch_over(FAR).await.unwrap_err().to_string();
+    assert!(refusal.contains("1 of 1 tenants would not be served: acme"), "{refusal}");
+    set.kms_admin().restore(&region).unwrap();
+    until_failing(&set, &[]).await;
+    assert_eq!(voters(&client.admin().switch_over(FAR).await.unwrap()), [4]);
+    assert_eq!(count(&client, "acme_shop").await.unwrap(), 1);
     set.stop().await;
 }
 

@@ -1,11 +1,12 @@
 //! Answers the other members, apart from Raft.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coffer_commands::Context;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::settings::check_kms;
-use coffer_keys::{cmk, rotation, tenants};
+use coffer_keys::{cmk, rotation, takeover, tenants};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_server::Members;
 use coffer_proto::v1::StateHashResponse;
@@ -104,6 +105,18 @@ impl Members for MembersService {
         admit(&self.member, &request)?;
         let problem = tenants::try_key(&self.rotator.keys, &request.get_ref().record).await;
         Ok(Response::new(pb::TryTenantKeyResponse { problem }))
+    }
+
+    async fn check_successor(
+        &self,
+        request: Request<pb::CheckSuccessorRequest>,
+    ) -> Result<Response<pb::CheckSuccessorResponse>, Status> {
+        admit(&self.member, &request)?;
+        let serving = self.member.serving().map_err(not_serving)?;
+        let pb::CheckSuccessorRequest { region, limit_ms } = request.into_inner();
+        let deadline = Deadline::after(Duration::from_millis(limit_ms));
+        let checked = takeover::check_as_successor(&self.rotator.keys, &serving, &region, &deadline).await;
+        Ok(Response::new(pb::CheckSuccessorResponse { problem: checked.err().unwrap_or_default() }))
     }
 
     async fn hash_database(

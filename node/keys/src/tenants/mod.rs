@@ -52,7 +52,7 @@ pub use self::leaving_names::Logins;
 pub use self::lingering_key::until_key_lingers;
 pub use self::login::unwrap_key;
 pub use self::paging::Paging;
-pub use self::promotion::{NeededKeys, await_serving, check_new_member};
+pub use self::promotion::{await_serving, check_new_member};
 pub(crate) use self::registry::Registry;
 pub use self::remove::{begin_removal, drop_databases, is_revoked, mark_removed, remove};
 pub use self::report::{Survey, list_page, no_tenant, report};

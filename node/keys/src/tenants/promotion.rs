@@ -39,17 +39,8 @@ pub async fn check_new_member(member: &Member, id: u64, address: &str) -> Result
     }
 }
 
-/// How many of the tenant keys that the leader can fetch a learner must fetch too.
-#[derive(Clone, Copy, Debug)]
-pub enum NeededKeys {
-    /// For a promotion. A single tenant's key service may refuse the new machine. That raises an alert, but must not keep the replica set
-    /// from replacing a member.
-    Most,
-    /// For a switchover, after which the members that have the key no longer lead.
-    All,
-}
-
-/// Waits until the member `peer` has applied the tenants' backlogs, and can fetch the `needed` tenant keys.
+/// Waits until the member `peer` has applied the tenants' backlogs, and can fetch most of the tenant keys that the leader can fetch. A single
+/// tenant's key service may refuse the new machine. Such a refusal raises an alert, but must not keep the replica set from replacing a member.
 ///
 /// # Errors
 /// What the peer still lacks at the deadline.
@@ -57,7 +48,6 @@ pub async fn await_serving(
     keys: &Keys,
     serving: &Serving,
     peer: u64,
-    needed: NeededKeys,
     deadline: &Deadline,
 ) -> Result<(), String> {
     if !serving.engine.tenants().exist() {
@@ -73,7 +63,7 @@ pub async fn await_serving(
             call.report_tenants(request).await
         };
         let result = match asked.await {
-            Ok(learner) => check(&report(keys, serving, request), &learner, needed),
+            Ok(learner) => check(&report(keys, serving, request), &learner),
             Err(error) => Err(format!("it has not applied the log ({error})")),
         };
         let pause = POLL_INTERVAL.max(began.elapsed() * PAUSE_FACTOR);
@@ -84,11 +74,7 @@ pub async fn await_serving(
     }
 }
 
-fn check(
-    leader: &ReportTenantsResponse,
-    learner: &ReportTenantsResponse,
-    needed: NeededKeys,
-) -> Result<(), String> {
+fn check(leader: &ReportTenantsResponse, learner: &ReportTenantsResponse) -> Result<(), String> {
     if learner.databases_catching_up > 0 {
         let count = learner.databases_catching_up;
         return Err(format!(
@@ -106,11 +92,7 @@ fn check(
         learner.tenants.iter().filter(works_on_leader).filter_map(|report| report.member.as_ref()),
     );
     let lacking = tried.iter().filter(|member| member.key_version == 0).count();
-    let tolerated = match needed {
-        NeededKeys::Most => tried.len() / 2,
-        NeededKeys::All => 0,
-    };
-    if lacking > tolerated {
+    if lacking > tried.len() / 2 {
         let count = tried.len();
         return Err(format!(
             "it lacks {lacking} of {count} tenants' keys that the leader can fetch; see `coffer tenant list`"
@@ -137,7 +119,6 @@ mod tests {
 
     #[test]
     fn a_learner_needs_its_backlogs_applied_and_most_keys_that_the_leader_gets() {
-        let check = |leader: &_, learner: &_| check(leader, learner, NeededKeys::Most);
         let all = with_keys(&[true; 3]);
         assert!(check(&all, &ReportTenantsResponse { databases_catching_up: 1, ..all.clone() }).is_err());
         assert!(check(&all, &with_keys(&[false, false, true])).unwrap_err().contains("2 of 3"));
@@ -147,12 +128,5 @@ mod tests {
             Ok(()),
             "an outage of their service"
         );
-    }
-
-    #[test]
-    fn a_switchover_needs_every_key_that_the_leader_gets() {
-        let most = with_keys(&[false, true, true]);
-        assert!(check(&with_keys(&[true; 3]), &most, NeededKeys::All).unwrap_err().contains("1 of 3"));
-        assert_eq!(check(&most, &most, NeededKeys::All), Ok(()));
     }
 }

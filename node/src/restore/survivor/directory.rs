@@ -184,7 +184,11 @@ async fn unseal(keys: &Arc<Keys>, config: &Config) -> Result<Keyring, RestoreErr
     let rotator = Rotator::new(keys.clone());
     tokio::select! {
         opened = boot::open_keyring(&rotator, config, true) => Ok(opened?.keyring),
-        () = refusal => Err(RestoreError::Sealed { reason: keys.member.condition().reason, is_denied: is_denied() }),
+        () = refusal => {
+            // While the home Region is silent, the denial of a replica can't be confirmed. The denial is still why the keystore stays sealed.
+            let is_denied = is_denied() || keys.kms_status().regions.iter().any(|region| region.verdict == "denied");
+            Err(RestoreError::Sealed { reason: keys.member.condition().reason, is_denied })
+        }
     }
 }
 

@@ -82,8 +82,11 @@ async fn check_may_vote(admin: &Admin, members: &[Member], old: u64) -> Result<(
     let Some(learner) = members.iter().find(|member| member.id == old && !member.voter) else {
         return Ok(());
     };
-    // A leader of the previous release can't describe its members, and has no tags.
-    let described = admin.describe_members().await.unwrap_or_default();
+    let described = match admin.describe_members().await {
+        // A leader of the previous release doesn't know the call, and has no tags.
+        Err(Error::BadAnswer(_)) => return Ok(()),
+        described => described?,
+    };
     if described.iter().any(|details| details.member.as_ref() == Some(learner) && !details.tags.is_empty()) {
         return Err(Failure::Refused(format!(
             "member {old} has tags and no vote, but its replacement would vote: use `coffer member add`, `coffer member tags` and \

@@ -13,7 +13,7 @@ use coffer_commands::Context;
 use coffer_commands::monitor::Monitor;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::takeover;
-use coffer_keys::tenants::{NeededKeys, await_serving};
+use coffer_keys::tenants::await_serving;
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
 use coffer_replica::addresses::set_addresses;
@@ -118,7 +118,7 @@ impl AdminService {
         let id = request.get_ref().id;
         let keys = self.rotator.keys.clone();
         let run = move |serving: Arc<Serving>| async move {
-            let serves_tenants = await_serving(&keys, &serving, id, NeededKeys::Most, &deadline);
+            let serves_tenants = await_serving(&keys, &serving, id, &deadline);
             membership::promote(serving.clone(), id, serves_tenants, deadline).await
         };
         self.change(&deadline, run).await
@@ -255,10 +255,9 @@ impl Admin for AdminService {
         observed("SwitchOver", async {
             let deadline = self.deadline(&request)?;
             let region = request.into_inner().region;
-            let keys = self.rotator.keys.clone();
+            let member = self.member.clone();
             let run = |serving: Arc<Serving>| async move {
-                let check = |id| takeover::check_successor(&keys, &serving, id, &region, &deadline);
-                switch_over(&keys.member, serving.clone(), &region, check, deadline).await?;
+                switch_over(&member, serving.clone(), &region, deadline).await?;
                 describe_members(&serving, &deadline).await
             };
             let members = self.change(&deadline, run).await?;
