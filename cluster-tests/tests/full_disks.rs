@@ -10,6 +10,7 @@ use coffer_cluster_tests::write_load::bulk;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
 
+use crate::advice::start_with_roles;
 use crate::key_services::{back_up, backed_up};
 use crate::tenants;
 
@@ -28,12 +29,12 @@ const TOO_MANY: i64 = 400;
 
 const OUT_OF_DISK_SPACE: i32 = 14_031;
 
-async fn start(name: &str) -> anyhow::Result<(Cluster, Client)> {
+async fn start(name: &str, roles: &[&str]) -> anyhow::Result<(Cluster, Client)> {
     let builder = ClusterBuilder::new(name).chaos_build().settings(|settings| {
         settings.text("storage.reserve", "64MiB").text("backup.ship_interval", "200ms");
         settings.text("storage.max_log_size", "64MiB").text("storage.max_replay_size", "8MiB");
     });
-    let cluster = builder.start().await?;
+    let cluster = start_with_roles(builder, roles).await?;
     let client = cluster.client()?;
     client.database("kept").collection("c").insert_many(vec![doc! {}; 2], Default::default()).await?;
     Ok((cluster, client))
@@ -82,7 +83,7 @@ async fn wait_for_writes(client: &Client) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_disks_fill_and_a_drop_lets_writes_resume() -> anyhow::Result<()> {
-    let (mut cluster, client) = start("full-disks").await?;
+    let (mut cluster, client) = start("full-disks", &["dbAdminAnyDatabase"]).await?;
     for id in cluster.ids() {
         set_capacity(&cluster, id, CAPACITY).await?;
     }
@@ -92,7 +93,8 @@ async fn all_disks_fill_and_a_drop_lets_writes_resume() -> anyhow::Result<()> {
     let delete = doc! { "delete": "c", "deletes": [{ "q": {}, "limit": 1 }] };
     assert_eq!(client.database("kept").run_command(&delete).await?.get_i32("n")?, 1);
 
-    client.database("large").run_command(&doc! { "dropDatabase": 1 }).await?;
+    // The advice of `docs/on-call.md`.
+    cluster.coffer(&["db", "drop", "large", "--yes"]).await?.succeeded()?;
     wait_for_writes(&client).await?;
     for id in cluster.ids() {
         wait_for_alert(&cluster, id, false).await?;
@@ -104,7 +106,7 @@ async fn all_disks_fill_and_a_drop_lets_writes_resume() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_and_revocations_go_on_while_writes_are_refused() -> anyhow::Result<()> {
-    let (cluster, client) = start("full-backups").await?;
+    let (cluster, client) = start("full-backups", &["projectOwner"]).await?;
     let key = tenants::create(&cluster, "acme").await?;
     back_up(&cluster).await?;
     let first = backed_up(&cluster, 0).await?;
@@ -128,7 +130,7 @@ async fn backups_and_revocations_go_on_while_writes_are_refused() -> anyhow::Res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_full_disk_stops_no_writes_and_two_refuse_them() -> anyhow::Result<()> {
-    let (mut cluster, client) = start("full-leader").await?;
+    let (mut cluster, client) = start("full-leader", &[]).await?;
     let first = cluster.leader().await?;
     set_capacity(&cluster, first, TINY_CAPACITY).await?;
     wait_for_alert(&cluster, first, true).await?;

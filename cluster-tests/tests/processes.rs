@@ -5,7 +5,6 @@ mod advice;
 mod aws;
 mod aws_credentials;
 mod backups;
-mod bad_days;
 mod catch_up;
 mod change_streams;
 mod chaos_faults_clients;

@@ -80,6 +80,15 @@ async fn the_page_restores_a_set_that_used_a_role() -> anyhow::Result<()> {
     ensure!(refused.stderr.contains(&format!("the IAM role {ROLE}")), "{refused:?}");
 
     shell.run(step(2)?).await?.succeeded()?;
+    let first = restore("members/member-1.toml")?;
+    let cmk = lost.aws().cmk().to_string();
+    owner.disable_key(&cmk);
+    shell.run(&first).await?.ended_with(77)?;
+    owner.enable_key(&cmk);
+    lost.aws().take_away("kms:Decrypt");
+    shell.run(&first).await?.ended_with(77)?;
+    lost.aws().allow();
+
     let mut members = Vec::new();
     for id in 1..=3 {
         let config = format!("{}/members/member-{id}.toml", folder.display());

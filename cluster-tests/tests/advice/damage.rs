@@ -4,10 +4,12 @@ use anyhow::{Context, ensure};
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::damage::{DamagedFile, EXPECTED_ERRORS, database_tables};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, Member, wait_for};
+use coffer_keyring::MemberId;
+use coffer_keyring::kms::local::LocalFault;
 
 use super::{
-    ADMIN, SOON, STORAGE_FAILED, check_count, delete_admin_tables, run, ship_log, start_with_roles,
-    until_hashes_agree, until_status_says,
+    ADMIN, SOON, STORAGE_FAILED, check_count, delete_admin_tables, revoke, run, ship_log, start_with_roles,
+    until_alert, until_hashes_agree, until_status_says,
 };
 use crate::key_services::back_up;
 use crate::shell::{Shell, blocks};
@@ -58,8 +60,9 @@ async fn until_repaired(cluster: &Cluster, damaged: &[DamagedFile]) -> anyhow::R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn starting_the_member_with_the_only_healthy_copies_repairs_the_others() -> anyhow::Result<()> {
-    let mut cluster = scrubbing("advice-healthy-copy").start().await?;
+    let mut cluster = start_with_roles(scrubbing("advice-healthy-copy"), &["projectOwner"]).await?;
     create(&cluster, "acme").await?;
+    revoke(&cluster, "projectOwner").await?;
     let mut databases = Vec::new();
     for name in ["shop", "acme_shop"] {
         run(&cluster, &["insert", &format!("{name}.c"), "{}"]).await?;
@@ -97,7 +100,7 @@ async fn starting_the_member_with_the_only_healthy_copies_repairs_the_others() -
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_two_voters_repairs_its_admin_database_when_the_operator_restarts_it() -> anyhow::Result<()> {
-    let mut cluster = scrubbing("advice-two-voters").members(2).start().await?;
+    let mut cluster = start_with_roles(scrubbing("advice-two-voters").members(2), &[]).await?;
     run(&cluster, &["insert", "shop.c", "{}"]).await?;
     cluster.wait_converged(SOON).await?;
     // The stop writes the admin database to a table.
@@ -122,7 +125,7 @@ async fn one_of_two_voters_repairs_its_admin_database_when_the_operator_restarts
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_repair_succeeds_at_a_restart_once_the_disk_has_room() -> anyhow::Result<()> {
-    let mut cluster = scrubbing("advice-failed-repair").members(2).start().await?;
+    let mut cluster = start_with_roles(scrubbing("advice-failed-repair").members(2), &[]).await?;
     run(&cluster, &["insert", "shop.c", "{}"]).await?;
     cluster.wait_converged(SOON).await?;
     cluster.stop_all().await?;
@@ -193,4 +196,61 @@ async fn the_commands_of_the_help_page_restore_a_tenants_damaged_database() -> a
     let databases = run(&cluster, &["db", "list"]).await?;
     ensure!(!databases.contains("acme_copy"), "{databases}");
     finish(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_without_a_healthy_copy_is_restored_under_a_new_name_and_dropped() -> anyhow::Result<()> {
+    let builder = scrubbing("advice-no-copy").members(1);
+    let cluster = start_with_roles(builder, &["projectOwner", "dbAdminAnyDatabase"]).await?;
+    run(&cluster, &["insert", "shop.c", "{}"]).await?;
+    back_up(&cluster).await?;
+    run(&cluster, &["insert", "shop.c", "{}"]).await?;
+    ship_log(&cluster).await?;
+    let shop = database_id(&cluster, "shop").await?;
+    // A compaction writes the database to a table.
+    run(&cluster, &["run-command", "shop", r#"{"compact": "c"}"#]).await?;
+    let damaged = flip(cluster.member(1), shop)?;
+    until_status_says(cluster.member(1), "no other member").await?;
+
+    run(&cluster, &["restore", "shop", "--as", "shop_restored"]).await?;
+    run(&cluster, &["db", "drop", "shop", "--yes"]).await?;
+    until_repaired(&cluster, &[damaged]).await?;
+    check_count(&cluster, "shop_restored.c", 2).await?;
+    finish(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tenant_whose_backlog_is_full_is_written_again_once_the_member_has_the_key() -> anyhow::Result<()> {
+    let builder = ClusterBuilder::new("advice-backlog").chaos_build();
+    let builder = builder.settings(|settings| _ = settings.text("storage.reserve", "64MiB"));
+    let mut cluster = start_with_roles(builder, &["projectOwner"]).await?;
+    let key = create(&cluster, "acme").await?;
+    revoke(&cluster, "projectOwner").await?;
+    let follower = cluster.leader().await? % 3 + 1;
+    cluster.kms().admin().set_fault_for(MemberId(follower), key.region(), LocalFault::Denied)?;
+    let member = cluster.member(follower);
+    member.chaos(&format!("disk capacity {} {}", 512 << 20, member.data_dir().display())).await?;
+
+    let orders = cluster.client()?.database("acme_shop").collection("c");
+    let mut acknowledged = 0;
+    wait_for("a refusal", SOON, async || match orders.insert_one(bson::doc! {}).await {
+        Err(error) if error.to_string().contains("has no room for more of its writes") => Ok(()),
+        other => {
+            acknowledged += u64::from(other.is_ok());
+            Err(format!("{other:?}"))
+        }
+    })
+    .await?;
+    until_alert(&cluster, "the backlog of acme is full", true).await?;
+
+    cluster.kms().admin().restore(key.region())?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    wait_for("a write", SOON, async || {
+        orders.insert_one(bson::doc! {}).await.map_err(|error| error.to_string())
+    })
+    .await?;
+    check_count(&cluster, "acme_shop.c", acknowledged + 1).await?;
+    cluster.wait_converged(SOON).await?;
+    until_hashes_agree(&cluster, "acme_shop").await?;
+    cluster.finish_expecting(&["tenant_revoked", "CK0097", "CK0096"])
 }

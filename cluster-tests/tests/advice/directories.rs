@@ -1,32 +1,13 @@
-//! The advice on unusable keystores in `docs/help/CK0050.md`, and on corrupted files in `docs/help/CK0055.md`.
+//! The advice on unusable keystores in `docs/help/CK0050.md`, and on corrupted files and full disks in `docs/help/CK0055.md`.
 
 use std::fs;
 
 use anyhow::{Context, ensure};
 use coffer_cluster_tests::damage::DamagedFile;
 use coffer_cluster_tests::files::{copy_folder, files_under, replace_folder};
-use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_cluster_tests::{ClusterBuilder, wait_for};
 
-use super::{FOREIGN, SOON, STORAGE_FAILED, check_count, run, start_with_roles, until_hashes_agree};
-
-/// Replaces the stopped member `old` by the steps in `docs/help/CK0051.md`, and waits until the member `new` serves as a voter.
-async fn replace(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
-    cluster.forget(old);
-    cluster.wait_serving(SOON).await?;
-    let address = cluster.new_member(new)?.address().to_owned();
-    cluster.certify(new).await?;
-    cluster.member_mut(new).start()?;
-    wait_for("the new member", SOON, async || {
-        cluster.member(new).status().await.map_err(|error| error.to_string())
-    })
-    .await?;
-    run(cluster, &["member", "replace", &old.to_string(), &new.to_string(), &address, "--yes"]).await?;
-    cluster.wait_converged(SOON).await?;
-    let members = cluster.member(new).status().await?.members;
-    let voters = members.iter().filter(|member| member.voter).map(|member| member.id);
-    ensure!(voters.eq(cluster.ids()), "{members:?}");
-    Ok(())
-}
+use super::{FOREIGN, SOON, STORAGE_FAILED, check_count, replace, run, start_with_roles, until_hashes_agree};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_keystore_is_put_back_and_members_beyond_repair_are_replaced() -> anyhow::Result<()> {
@@ -98,4 +79,24 @@ async fn a_keystore_from_without_encryption_is_allowed_and_then_encrypted() -> a
     cluster.wait_serving(SOON).await?;
     check_count(&cluster, "shop.c", 1).await?;
     cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_exited_on_a_full_disk_frees_its_ballast_at_the_next_start() -> anyhow::Result<()> {
+    let builder = ClusterBuilder::new("advice-ballast").members(1).chaos_build();
+    let mut cluster = start_with_roles(builder, &[]).await?;
+    run(&cluster, &["insert", "shop.c", "{}"]).await?;
+    cluster.member(1).chaos("disk enospc").await?;
+    ensure!(cluster.coffer(&["insert", "other.c", "{}", "--timeout", "2s"]).await?.status != 0);
+    let member = cluster.member_mut(1);
+    ensure!(member.exited(SOON).await?.code() == Some(STORAGE_FAILED));
+    ensure!(member.output().contains("CK0055"), "{}", member.log_tail());
+
+    // A start counts a disk as full if less is free than the ballast holds. A sparse ballast of 15 TiB makes that true without filling a disk.
+    fs::File::create(member.data_dir().join("ballast"))?.set_len(15 << 40)?;
+    member.start()?;
+    cluster.wait_serving(SOON).await?;
+    ensure!(cluster.member(1).output().contains("deleted the ballast file"), "{}", cluster.log_tails());
+    check_count(&cluster, "shop.c", 1).await?;
+    cluster.finish_expecting(&["CK0055", "No space left"])
 }

@@ -1,9 +1,12 @@
 //! Follows rows of advice in the manual: each test causes a symptom, does what the page says, and sees the recovery.
-//! The tests of whole pages, such as `recovering_page`, and the tests of `coffer-node` follow the other rows.
+//! The operator has only the roles that the page names. The tests of whole pages, such as `recovering_page`, and the tests of
+//! `coffer-node` follow the other rows.
 
 mod damage;
+mod differences;
 mod directories;
 mod on_call;
+mod on_call_alerts;
 mod recovering;
 mod restoring;
 
@@ -21,7 +24,11 @@ const USAGE: i32 = 2;
 const BACKUP_FAILED: i32 = 65;
 const STORAGE_FAILED: i32 = 74;
 const FOREIGN: i32 = 76;
+const REVOKED: i32 = 77;
 const ROLLED_BACK: i32 = 78;
+
+/// The roles that `docs/on-call.md` asks for.
+const ON_CALL: &[&str] = &["clusterAdmin", "dbAdminAnyDatabase"];
 
 /// The id of the admin database.
 const ADMIN: u64 = 0;
@@ -42,6 +49,39 @@ pub async fn start_with_roles(builder: ClusterBuilder, roles: &[&str]) -> anyhow
     }
     cluster.wait_converged(SOON).await?;
     Ok(cluster)
+}
+
+/// Takes `role` from the operator, who has needed that role only to prepare the test.
+async fn revoke(cluster: &Cluster, role: &str) -> anyhow::Result<()> {
+    run(cluster, &["user", "revoke", "CN=operator", role]).await.map(drop)
+}
+
+/// Waits until `coffer alerts` prints `kind`, the kind or a part of the text of an alert, or no longer does.
+pub async fn until_alert(cluster: &Cluster, kind: &str, is_open: bool) -> anyhow::Result<()> {
+    wait_for(kind, SOON, async || {
+        let alerts = cluster.coffer(&["alerts"]).await.map_err(|error| error.to_string())?.stdout;
+        if alerts.contains(kind) == is_open { Ok(()) } else { Err(alerts) }
+    })
+    .await
+}
+
+/// Replaces the stopped member `old` by the steps in `docs/help/CK0051.md`, and waits until the member `new` serves as a voter.
+async fn replace(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
+    cluster.forget(old);
+    cluster.wait_serving(SOON).await?;
+    let address = cluster.new_member(new)?.address().to_owned();
+    cluster.certify(new).await?;
+    cluster.member_mut(new).start()?;
+    wait_for("the new member", SOON, async || {
+        cluster.member(new).status().await.map_err(|error| error.to_string())
+    })
+    .await?;
+    run(cluster, &["member", "replace", &old.to_string(), &new.to_string(), &address, "--yes"]).await?;
+    cluster.wait_converged(SOON).await?;
+    let members = cluster.member(new).status().await?.members;
+    let voters = members.iter().filter(|member| member.voter).map(|member| member.id);
+    ensure!(voters.eq(cluster.ids()), "{members:?}");
+    Ok(())
 }
 
 /// Checks that the collection `namespace` has this many `documents`.

@@ -6,11 +6,12 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use coffer_cluster_tests::dev_kms::{HOME_REGION, OTHER_REGION};
 use coffer_cluster_tests::files::files_under;
+use coffer_cluster_tests::kms::{KeyServer, log_in_to};
 use coffer_cluster_tests::{Cluster, ClusterBuilder};
 use coffer_keyring::kms::Region;
 
 use super::{BACKUP_FAILED, SOON, USAGE, check_count, run, ship_log};
-use crate::key_services::{back_up, backed_up};
+use crate::key_services::{back_up, backed_up, inventory_says};
 
 /// Restores the only member with these `arguments` into its directory as that is, starts the member, and checks how many documents it has.
 async fn restore(cluster: &mut Cluster, arguments: &[&str], documents: u64) -> anyhow::Result<()> {
@@ -81,5 +82,28 @@ async fn an_earlier_moment_or_a_backup_is_restored_despite_a_damaged_object() ->
 
     cluster.lose_all()?;
     restore(&mut cluster, &["restore", "--from", &store, "--backup", &backup], 1).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_whose_key_is_lost_is_restored_with_the_standby_key() -> anyhow::Result<()> {
+    let kmip = KeyServer::start("kmip");
+    let builder = ClusterBuilder::new("advice-restore-standby").members(1);
+    let mut cluster = builder.settings(|settings| log_in_to(settings, &kmip)).start().await?;
+    run(&cluster, &["insert", "shop.c", "{}"]).await?;
+    run(&cluster, &["kms", "set-standby", &kmip.key]).await?;
+    let store = back_up(&cluster).await?;
+    inventory_says(
+        &cluster,
+        &format!("{} (standby)\n  opens the data of member 1\n  opens 1 chain", kmip.key),
+    )
+    .await?;
+
+    cluster.lose_all()?;
+    cluster.kms().disable()?;
+    let new_key = cluster.kms().admin().create(&Region::parse(HOME_REGION)?, false)?.to_string();
+    cluster.member_mut(1).configure(|settings| _ = settings.text("encryption.cmk_arn", &new_key))?;
+    cluster.member(1).cofferd(&["restore", "--from", &store]).await?.ended_with(USAGE)?;
+    restore(&mut cluster, &["restore", "--from", &store, "--cmk", &kmip.key], 1).await?;
     cluster.finish()
 }

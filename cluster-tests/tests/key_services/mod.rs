@@ -29,7 +29,7 @@ async fn write(cluster: &Cluster, documents: &mut u64) -> anyhow::Result<()> {
 }
 
 /// Waits until the inventory of keys contains `text`.
-async fn inventory_says(cluster: &Cluster, text: &str) -> anyhow::Result<()> {
+pub(crate) async fn inventory_says(cluster: &Cluster, text: &str) -> anyhow::Result<()> {
     wait_for(text, SOON, async || {
         let list = run(cluster, &["kms", "inventory"]).await.map_err(|error| format!("{error:#}"))?;
         if list.contains(text) { Ok(()) } else { Err(list) }

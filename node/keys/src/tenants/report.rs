@@ -295,10 +295,7 @@ pub(super) fn of_member(
     let mut seen = tenant.status.lock();
     let (_, since_ms) = seen.shown.filter(|(shown, _)| *shown == state).unwrap_or((state, serving.now_ms()));
     seen.shown = Some((state, since_ms));
-    let is_short_of_space = || {
-        let disk = rustix::fs::statvfs(serving.engine.databases().data_dir());
-        disk.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < BACKLOG_BYTES)
-    };
+    let is_short_of_space = serving.engine.databases().space().free() < BACKLOG_BYTES;
     let is_applying = state == TenantState::Opening && seen.problem.is_empty();
     let member = TenantOnMember {
         member_id: keys.member.identity().member_id.0,
@@ -323,7 +320,7 @@ pub(super) fn of_member(
         denial_age_ms: seen.denial.map_or(0, |denial| denial.denied_at.elapsed().as_millis() as u64),
         // With the key, the backlog is being applied, however large a long copy has made it.
         is_full: !is_applying
-            && (status.backlog_bytes > BACKLOG_BYTES || (status.backlog_bytes > 0 && is_short_of_space())),
+            && (status.backlog_bytes > BACKLOG_BYTES || (status.backlog_bytes > 0 && is_short_of_space)),
     }
 }
 
