@@ -71,7 +71,7 @@ pub struct RestoreOrigin {
     pub text: String,
     /// The store that the restore has read, if the directory has a record of that.
     pub store: Option<StoreRecord>,
-    /// The stores from which the other first members were restored. They are set before the member serves.
+    /// The stores from which the other first members were restored. The list is set before the member serves.
     pub stores_of_peers: OnceLock<Vec<StoreRecord>>,
 }
 

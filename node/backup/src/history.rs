@@ -30,7 +30,7 @@ pub enum HistoricId {
     Lost {
         /// The term of that recovery.
         recovery_term: u64,
-        /// The database's id among those members.
+        /// The database's id among the members of the history.
         id: u64,
     },
 }

@@ -94,7 +94,7 @@ pub struct Call {
     own_session: [u8; 16],
     consistency: Consistency,
     write_concern: WriteConcern,
-    /// For a command that runs other commands, and for each of those: the log index at which the first of them began.
+    /// For a command that runs other commands, and for each inner command: the log index at which the first inner command began.
     began_at: OnceLock<u64>,
     /// Whether a write was begun.
     writes: AtomicBool,

@@ -77,7 +77,7 @@ pub struct SetHost {
     pub address: String,
     /// False for a learner.
     pub votes: bool,
-    /// By which drivers select it.
+    /// The tags by which drivers select the member.
     pub tags: Tags,
 }
 
@@ -87,7 +87,7 @@ impl SetHost {
         !self.votes && self.tags.is_empty()
     }
 
-    /// The tags as MongoDB shows them.
+    /// The tags in the form of MongoDB's replies.
     pub fn tags_document(&self) -> Document {
         self.tags.iter().map(|(name, value)| (name.clone(), value.into())).collect()
     }

@@ -112,7 +112,7 @@ impl<'a> Latest<'a> {
         tenant.converted_databases.iter().filter_map(|id| self.history.identify(*id).live())
     }
 
-    /// The databases of the earlier state that tenants have converted, apart from those of tenants whose erasure has begun.
+    /// The databases of the earlier state that tenants have converted, unless their tenant's erasure has begun.
     fn conversions(self) -> BTreeMap<DatabaseId, Conversion<'a>> {
         let mut conversions = BTreeMap::new();
         for (tenant, _) in self.records.tenants.all().filter(|(tenant, _)| !has_erasure_begun(tenant)) {
@@ -135,7 +135,7 @@ impl<'a> Latest<'a> {
 pub(super) struct Earlier<'a> {
     pub(super) engine: &'a Engine,
     pub(super) records: &'a Records,
-    /// [`carry_over`] adds the databases that must not come back to those that this state lacks.
+    /// [`carry_over`] adds the databases that must not come back to the list of databases that this state lacks.
     pub(super) state: &'a mut Replayed,
 }
 
@@ -217,8 +217,8 @@ fn add_later_tenants(amendments: &mut Amendments, state: &Replayed, latest: &Rec
     }
 }
 
-/// Gives `tenant` the converted databases that its `latest` record lists, so that cleanups find them in the backups of `predecessor`. A
-/// cleanup finds those of an abandoned `history` in that history's own chains.
+/// Gives `tenant` the converted databases that its `latest` record lists, so that cleanups find the databases in the backups of `predecessor`. A
+/// cleanup finds the databases of an abandoned `history` in that history's own chains.
 fn adopt_conversions(tenant: &mut TenantRecord, latest: &TenantRecord, predecessor: &str, history: &History) {
     let mut shared = BTreeSet::from_iter(tenant.converted_databases.iter().copied());
     let mut databases = Vec::new();

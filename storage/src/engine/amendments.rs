@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::TenantRecord;
 use super::{Engine, records::TenantRecords};
 use crate::error::StorageError;
 
-/// The records that differ from those of a restored or recovered state. They are collected in memory, and written at once.
+/// The records that a restore or a recovery changes. The records are collected in memory, and written at once.
 #[derive(Default)]
 pub struct Amendments {
     tenants: TenantRecords,
@@ -32,8 +32,8 @@ impl Amendments {
         self.tenants.clone()
     }
 
-    /// Adds a tenant, or replaces the one with its name and id. Its patterns must overlap no other tenant's. If it is converting, it will
-    /// convert the databases that match them.
+    /// Adds a tenant, or replaces the tenant with the same name and id. No two tenants' patterns may overlap. A converting tenant will
+    /// convert the databases that match its patterns.
     pub fn put_tenant(&mut self, tenant: TenantRecord) {
         self.tenants.insert(tenant, 0);
     }
@@ -48,7 +48,7 @@ impl Amendments {
         &self.policy_records
     }
 
-    /// The records of tenants that must be written to `engine`. Those include each tenant whose files there are from before the end of its
+    /// The records of tenants that must be written to `engine`. The result includes each tenant whose files there are from before the end of its
     /// conversion, which the replica set must then carry out again.
     ///
     /// # Errors

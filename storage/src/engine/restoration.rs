@@ -34,7 +34,7 @@ pub struct Restoration {
     engine: Engine,
     /// Bytes of entries since the last checkpoint. Backlogs keep them in memory until the next.
     applied_bytes: AtomicU64,
-    /// The keys and values of the users and roles that have got their detached parts back. `finish` writes them.
+    /// The keys and values of the users and roles that have got their detached parts back. `finish` writes these records.
     completed: Vec<(Vec<u8>, pb::SystemRecord)>,
 }
 

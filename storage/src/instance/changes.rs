@@ -120,7 +120,7 @@ impl Changes {
         Some(first..=put.next_back().unwrap_or(first))
     }
 
-    /// The values whose keys start with `prefix`, to change them.
+    /// Mutable references to the values whose keys start with `prefix`.
     pub fn values_mut(&mut self, prefix: &[u8]) -> impl Iterator<Item = &mut Bytes> {
         let from_prefix = self.keys.range_mut::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
         from_prefix

@@ -24,7 +24,7 @@ use crate::users::{UserName, Users};
 /// How many dropped users a tenant's record lists. They take half of the 64 KiB that a record can have.
 const MAX_DROPPED_USERS: usize = 4000;
 
-/// How many revoked roles a tenant's record lists. They take an eighth of a record.
+/// How many revoked roles a tenant's record lists. The roles take an eighth of a record.
 const MAX_REVOKED_ROLES: usize = 500;
 
 /// Refuses new grants that would give nothing now, or something to a later tenant of the same name.

@@ -221,7 +221,7 @@ impl<'a> Sweep<'a> {
         self.places.iter().flat_map(|place| &place.chains).flatten().flat_map(|(_, opened)| opened)
     }
 
-    /// All databases that the swept chains know as those of the erased `tenant`.
+    /// All databases that the swept chains know as databases of the erased `tenant`.
     fn databases_of(&self, tenant: &TenantRecord) -> Result<BTreeSet<HistoricId>> {
         let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
         let mut databases = BTreeSet::new();

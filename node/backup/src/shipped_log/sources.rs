@@ -116,7 +116,7 @@ impl<'a> Sources<'a> {
         &self.catalog.chains
     }
 
-    /// The chains of [`Self::chains`], with what could not be read of them.
+    /// The chains of [`Self::chains`], with the errors of the chains that could not be read.
     pub(super) fn into_catalog(self) -> Catalog {
         self.catalog
     }

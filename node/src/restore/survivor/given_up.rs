@@ -52,7 +52,7 @@ impl GivenUp {
         let log_index = self.last_index + 1;
         let history = History::of_term(0, &[Recovery { term, log_index }]);
         let mut state = Replayed { index: self.last_index, time_ms: now_ms, ..Replayed::default() };
-        // The survivor has the keys of the erased tenants, so it carries out their erasures itself, whatever the chain has noted.
+        // The survivor has the keys of the erased tenants, and so carries out the erasures again, whatever the chain has noted.
         let (mut amendments, changes) = carry_over(
             Earlier { engine, records: &own, state: &mut state },
             (&self.chain, &Erasures::default()),

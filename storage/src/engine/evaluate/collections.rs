@@ -148,11 +148,11 @@ pub fn rename_collection(
 /// What [`publish_staged`] does with the collections that a database has already.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum OtherCollections {
-    /// The staged collections replace all of them.
+    /// The staged collections replace all existing collections.
     Dropped,
     /// There must be none.
     Refused,
-    /// They stay, and none may have a name that a staged collection gets.
+    /// The existing collections stay, and none may have a name that a staged collection gets.
     Kept,
 }
 

@@ -19,7 +19,7 @@ use crate::{
 
 /// The number that identifies a user in the names of a backup's objects.
 ///
-/// The tag depends on the user's id, so that a later user with the same name has another tag. It also depends on the
+/// The tag depends on the user's id, so that a later user with the same name has another tag. The tag also depends on the
 /// name, because a dump can give a user any id, including that of another user.
 pub fn user_tag(user: &UserRecord) -> u64 {
     tag([user.database.as_bytes(), user.name.as_bytes(), &user.id[..]])
