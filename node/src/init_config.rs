@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! - Existing files are never replaced, so that a cluster id in use isn't lost.
-//! - Paths in the files are independent of the working directory: those of certificates start from the file, so that
-//!   both can be copied together, and the others are absolute.
+//! - Paths in the files are independent of the working directory: the paths of certificates and markers start from the file, so that
+//!   the files can be copied together, and the other paths are absolute.
 //! - Files and directories are accessible only by their owner.
 
 use std::fs::{DirBuilder, OpenOptions};
@@ -24,6 +24,10 @@ use crate::config::{Config, ConfigError, MemberAddress};
 /// The directory of the certificates, beside the configuration files.
 const CERTS: &str = "certs";
 
+/// The directory in which a member notes that it has had data. The directory is beside the configuration file, because a member that
+/// starts without its data volume must still find the note.
+const MARKERS: &str = "markers";
+
 /// Why the files were not created.
 #[derive(Debug, thiserror::Error)]
 pub enum InitConfigError {
@@ -33,6 +37,12 @@ pub enum InitConfigError {
     /// A certificate can't be created.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// A member would be open to anyone who reaches its address.
+    #[error(
+        "{0} is reachable from other machines, and this member would need no login: use `cofferd init`, which sets up TLS and logins. \
+         In a private network, you can add --set listen.insecure_listen=true instead"
+    )]
+    Unprotected(String),
     /// A file already exists.
     #[error("{} already exists, and its cluster id may be in use: choose another --out, or remove it", .0.display())]
     Exists(PathBuf),
@@ -83,7 +93,6 @@ pub fn init(args: &InitConfigArgs) -> Result<Vec<PathBuf>, InitConfigError> {
 
 fn protect(config: &mut Config) {
     let certs = Path::new(CERTS);
-    config.listen.insecure_listen = false;
     config.tls.mode = TlsMode::Require;
     config.tls.certificate = certs.join(format!("member-{}.pem", config.cluster.member_id));
     config.tls.ca = certs.join(CA_FILE);
@@ -104,6 +113,9 @@ fn plan(
         let mut config = member_config(args, cluster, *id)?;
         adjust(&mut config);
         let config = Config::from_table(table(&config), &args.set)?;
+        if is_open_to_others(&config) {
+            return Err(InitConfigError::Unprotected(config.listen_address().to_owned()));
+        }
         // What is left to be filled in is no reason not to make the file.
         let mut checked = config.clone();
         if checked.encryption.cmk_arn.is_empty() {
@@ -117,6 +129,13 @@ fn plan(
         files.push((path, text(&config, address)));
     }
     Ok(files)
+}
+
+/// Whether other machines could use a member without a login, although the operator has not allowed that.
+fn is_open_to_others(config: &Config) -> bool {
+    let is_allowed = config.listen.insecure_listen || config.identity.mode == IdentityMode::Require;
+    let addresses = crate::config::resolve(config.listen_address()).unwrap_or_default();
+    !is_allowed && addresses.iter().any(|address| !address.ip().is_loopback())
 }
 
 fn write_all(args: &InitConfigArgs, files: Vec<(PathBuf, String)>) -> Result<Vec<PathBuf>, InitConfigError> {
@@ -138,11 +157,7 @@ fn member_config(args: &InitConfigArgs, cluster: &ClusterId, id: u64) -> Result<
         .collect();
     let data_dir = args.data_dir.as_ref().unwrap_or(&args.out);
     config.storage.data_dir = absolute_text(data_dir)?.join(format!("member-{id}"));
-    // Addresses reachable from other machines were specified explicitly here, so allow them; otherwise the first start
-    // would fail.
-    let own = config.cluster.own_address().map(crate::config::resolve);
-    config.listen.insecure_listen =
-        own.and_then(Result::ok).is_some_and(|found| found.iter().any(|address| !address.ip().is_loopback()));
+    config.cluster.marker_dir = MARKERS.into();
     let encryption = &mut config.encryption;
     encryption.enabled = !args.no_encryption;
     encryption.cmk_arn = args.cmk.clone().unwrap_or_default();
@@ -261,6 +276,7 @@ mod tests {
             assert_eq!(config.listen_address(), format!("127.0.0.1:2710{}", at + 1));
             assert_eq!(config.encryption.provider, Provider::Local);
             assert!(!config.listen.insecure_listen);
+            assert_eq!(config.cluster.marker_dir, dir.path().join("markers"));
         }
         let dirs: Vec<_> = configs.iter().map(|config| &config.storage.data_dir).collect();
         assert!(dirs[0] != dirs[1] && dirs[1] != dirs[2]);
@@ -292,6 +308,22 @@ mod tests {
         let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
         assert!(files.iter().all(|file| mode(file) == 0o600));
         assert_eq!(mode(&out), 0o700);
+    }
+
+    #[test]
+    fn a_public_address_needs_logins_or_an_explicit_option() {
+        let dir = tempfile::tempdir().unwrap();
+        let public = |out: &str| InitConfigArgs {
+            members: vec![(1, "192.0.2.1:27101".to_owned())],
+            ..args(&dir.path().join(out))
+        };
+        let error = init_config(&public("refused")).unwrap_err().to_string();
+        assert!(error.contains("use `cofferd init`") && !dir.path().join("refused").exists(), "{error}");
+        let is_insecure =
+            |files: Vec<PathBuf>| Config::load(Some(&files[0]), [], &[]).unwrap().listen.insecure_listen;
+        assert!(!is_insecure(init(&public("protected")).unwrap()));
+        let set = vec![("listen.insecure_listen".to_owned(), "true".to_owned())];
+        assert!(is_insecure(init_config(&InitConfigArgs { set, ..public("allowed") }).unwrap()));
     }
 
     #[test]

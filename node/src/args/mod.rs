@@ -65,7 +65,7 @@ pub enum Command {
     /// Creates a new replica set that requires TLS and logins: its configuration files, a CA, and certificates for the
     /// members and an operator.
     Init(InitConfigArgs),
-    /// Creates only the configuration files of a new replica set, without TLS and logins.
+    /// Creates only the configuration files of a new replica set, without TLS and logins. Refuses addresses that other machines reach.
     InitConfig(InitConfigArgs),
     /// Restores a backup into the empty data directory of a member of a new replica set.
     Restore(Box<RestoreArgs>),
@@ -204,7 +204,7 @@ mod tests {
         assert!(config.contains("/usr/share/doc/coffer/examples/cofferd.toml"));
         assert_eq!(source("/usr/share/doc/coffer/examples/cofferd.toml"), "config/cofferd.toml");
         let refused = Config::from_text(&config).unwrap_err().to_string();
-        assert!(refused.contains("cofferd init-config"), "{refused}");
+        assert!(refused.contains("`cofferd init`"), "{refused}");
 
         let no_restart = [Exit::Config, Exit::Foreign, Exit::RolledBack].map(|exit| exit.code().to_string());
         assert_eq!(value("RestartPreventExitStatus="), no_restart.join(" "));

@@ -19,7 +19,7 @@ const MAX_ROUTES: usize = 1024;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterSection {
-    /// A UUID, the same for all members; it is part of every encryption context. `cofferd init-config` makes one.
+    /// A UUID, the same for all members; it is part of every encryption context. `cofferd init` makes one.
     pub id: String,
     /// The name that MongoDB clients know the replica set by, the same for all members; empty: the id.
     pub name: String,
@@ -102,8 +102,7 @@ impl ClusterSection {
     /// Notes what is wrong.
     pub(super) fn check(&self, problems: &mut Problems) {
         if self.id.is_empty() {
-            problems
-                .add("cluster.id", "required: `cofferd init-config` creates a configuration with a new one");
+            problems.add("cluster.id", "required: `cofferd init` creates a configuration with a new one");
         } else if let Err(error) = ClusterId::parse(&self.id) {
             problems.add("cluster.id", error);
         }

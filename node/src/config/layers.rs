@@ -16,7 +16,8 @@ const MAX_FILE: u64 = 1 << 20;
 const PREFIX: &str = "COFFER_";
 
 /// The options that are paths.
-const PATHS: [&str; 16] = [
+const PATHS: [&str; 17] = [
+    "cluster.marker_dir",
     "tls.certificate",
     "tls.member_certificate",
     "tls.ca",

@@ -227,7 +227,7 @@ fn an_empty_configuration_says_all_that_is_missing() {
         "listen.address",
         "storage.data_dir",
         "encryption.cmk_arn",
-        "init-config",
+        "`cofferd init`",
     ] {
         assert!(found.contains(wanted), "{wanted}: {found}");
     }
