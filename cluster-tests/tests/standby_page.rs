@@ -84,9 +84,7 @@ async fn switch_under_load(cluster: &Cluster, switch_over: &str) -> anyhow::Resu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_distant_standby_slows_no_write_is_switched_to_and_back_and_takes_over() -> anyhow::Result<()> {
     let [set_up, drill, switch_over, take_over] = blocks(PAGE)?;
-    let mut cluster =
-        start_with_roles(ClusterBuilder::new("standby").network(1), &["projectOwner", "clusterAdmin"])
-            .await?;
+    let mut cluster = start_with_roles(ClusterBuilder::new("standby").network(1), &["projectOwner"]).await?;
     ensure!(cluster.kms().cmk().region().as_str() == HOME);
     let key = cluster.kms().admin().create(&Region::parse("ap-south-1")?, false)?.to_string();
     let client = cluster.client()?;

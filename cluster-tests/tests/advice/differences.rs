@@ -14,7 +14,7 @@ use crate::key_services::back_up;
 async fn the_member_whose_data_differs_is_found_by_its_hash_and_replaced() -> anyhow::Result<()> {
     let builder = ClusterBuilder::new("advice-differences").chaos_build().quick_elections();
     let builder = builder.settings(|settings| _ = settings.text("storage.compare_interval", "1s"));
-    let mut cluster = start_with_roles(builder, &["clusterAdmin", "projectOwner"]).await?;
+    let mut cluster = start_with_roles(builder, &["projectOwner"]).await?;
     for namespace in ["north.c", "south.c"] {
         run(&cluster, &["insert", namespace, "{}"]).await?;
     }

@@ -12,7 +12,7 @@ use super::{FOREIGN, SOON, STORAGE_FAILED, check_count, replace, run, start_with
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_keystore_is_put_back_and_members_beyond_repair_are_replaced() -> anyhow::Result<()> {
     let builder = ClusterBuilder::new("advice-directories").quick_elections();
-    let mut cluster = start_with_roles(builder, &["clusterAdmin"]).await?;
+    let mut cluster = start_with_roles(builder, &[]).await?;
     run(&cluster, &["insert", "shop.c", "{}"]).await?;
     cluster.wait_converged(SOON).await?;
 

@@ -28,7 +28,7 @@ const REVOKED: i32 = 77;
 const ROLLED_BACK: i32 = 78;
 
 /// The roles that `docs/on-call.md` asks for.
-const ON_CALL: &[&str] = &["clusterAdmin", "dbAdminAnyDatabase"];
+const ON_CALL: &[&str] = &["dbAdminAnyDatabase"];
 
 /// The id of the admin database.
 const ADMIN: u64 = 0;

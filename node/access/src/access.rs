@@ -54,8 +54,8 @@ pub struct Access {
     /// Held while a user is changed.
     pub(crate) changing: tokio::sync::Mutex<()>,
     users: UserCache,
-    /// The role of operators.
-    operator: GrantedRole,
+    /// The roles of operators. The roles include `clusterAdmin`, because a grant is a write, which may be impossible when a member must be replaced.
+    operator_roles: [GrantedRole; 2],
 }
 
 impl Access {
@@ -76,7 +76,8 @@ impl Access {
             hashing: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             users: UserCache::default(),
-            operator: GrantedRole { role: ORGANIZATION_OWNER.to_owned(), database: "admin".to_owned() },
+            operator_roles: [ORGANIZATION_OWNER, "clusterAdmin"]
+                .map(|role| GrantedRole { role: role.to_owned(), database: "admin".to_owned() }),
         })
     }
 
@@ -326,9 +327,14 @@ impl Access {
         self.users.current(&self.member.serving()?.engine)
     }
 
-    /// The operator role, if this member's configuration file lists `name` as an operator.
-    pub(crate) fn operator_role(&self, name: &UserName) -> Option<&GrantedRole> {
-        (name.database == EXTERNAL && self.settings.operators.contains(&name.name)).then_some(&self.operator)
+    /// Whether this member's configuration file lists `name` as an operator.
+    pub(crate) fn is_operator(&self, name: &UserName) -> bool {
+        name.database == EXTERNAL && self.settings.operators.contains(&name.name)
+    }
+
+    /// The roles that this member's configuration file gives to `name`.
+    pub(crate) fn configured_roles(&self, name: &UserName) -> &[GrantedRole] {
+        if self.is_operator(name) { &self.operator_roles } else { &[] }
     }
 
     /// Whether this member's file lists a name as a console.
@@ -365,16 +371,15 @@ impl Access {
         users: &'a Users,
         who: &Identity,
     ) -> impl Iterator<Item = &'a GrantedRole> {
-        let of_file = who.login.as_ref().and_then(|login| self.operator_role(&login.name));
+        let of_file = who.login.as_ref().map_or(&[][..], |login| self.configured_roles(&login.name));
         stored_roles(users, who).into_iter().flatten().chain(of_file)
     }
 
     fn holds(&self, who: &Identity, right: Right, on: Resource<'_>) -> Result<bool, ServiceError> {
         let Some(login) = &who.login else { return Ok(false) };
         let rescues = right == Right::Override && self.member.state() == MemberState::Sealed;
-        if let Some(role) = self.operator_role(&login.name)
-            && (right == Right::Login || rescues || gives(role, right, on.database))
-        {
+        let is_enough = |role| right == Right::Login || rescues || gives(role, right, on.database);
+        if self.configured_roles(&login.name).iter().any(is_enough) {
             return Ok(true);
         }
         let is_status = || !right.is_of_database() && MONITOR.contains(&right);

@@ -266,7 +266,7 @@ fn certificate_name(remote: &Remote) -> Option<UserName> {
 }
 
 fn is_user(access: &Access, remote: &Remote, name: &UserName) -> Result<bool, ServiceError> {
-    Ok(access.operator_role(name).is_some() || access.users()?.admits(name, remote))
+    Ok(access.is_operator(name) || access.users()?.admits(name, remote))
 }
 
 fn guesser(remote: &Remote, name: &UserName) -> Guesser {

@@ -102,7 +102,7 @@ impl Edit {
 
     fn roles_of<'a>(&'a self, state: &'a Users, name: &UserName) -> Vec<&'a GrantedRole> {
         let stored = state.get(name).into_iter().flat_map(|user| &user.roles);
-        stored.chain(self.access.operator_role(name)).collect()
+        stored.chain(self.access.configured_roles(name)).collect()
     }
 
     fn check_reach(

@@ -91,7 +91,7 @@ impl UserChange {
             (Some(user), _) => Arc::unwrap_or_clone(user),
             (None, Self::Create(_)) => new_user(name.clone())?,
             // An operator has no record until it gets a further role.
-            (None, Self::Grant(_)) if edit.access.operator_role(&name).is_some() => new_user(name.clone())?,
+            (None, Self::Grant(_)) if edit.access.is_operator(&name) => new_user(name.clone())?,
             (None, _) => {
                 return Err(Refusal::new(ErrorCode::UserNotFound, format!("{subject} not found")).into());
             }
