@@ -60,9 +60,9 @@ pub struct ReplicaSet {
     /// The directory with its ca.pem, ca.key and operator.pem, from `cofferd init`. Leave it out if it has no TLS.
     #[arg(long, value_name = "DIRECTORY")]
     pub certs: Option<PathBuf>,
-    /// Don't let the console manage its database users, through which owners can give access to its data.
+    /// Let the console manage the replica set's database users. Project owners can then give themselves access to all its data.
     #[arg(long)]
-    pub no_database_users: bool,
+    pub database_users: bool,
 }
 
 #[derive(clap::Args)]

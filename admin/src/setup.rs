@@ -106,11 +106,11 @@ pub async fn enroll(config: &Config, name: &str, set: &ReplicaSet) -> Result<Str
             .then(|| doc! { "role": "readWrite", "db": &config.records.database }),
     );
     let user_admin = doc! { "role": "userAdminAnyDatabase", "db": "admin" };
-    roles.extend((!set.no_database_users).then(|| user_admin.clone()));
+    roles.extend(set.database_users.then(|| user_admin.clone()));
     let user = format!("CN={CONSOLE}");
     match users.run_command(&doc! { "createUser": &user, "roles": roles.clone() }).await {
         Err(error) if error.code() == Some(ErrorCode::UserExists.number()) => {
-            if set.no_database_users {
+            if !set.database_users {
                 // An earlier enrolment may have granted it.
                 users.run_command(&doc! { "revokeRolesFromUser": &user, "roles": [user_admin] }).await?;
             }

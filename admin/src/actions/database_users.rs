@@ -229,7 +229,7 @@ async fn run(scope: &Scope, cluster: &str, database: &str, command: &Document) -
         // MongoDB's Unauthorized.
         (_, Some(13)) if command.contains_key("usersInfo") => Problem::conflict(
             "CLUSTER_ACCESS_DENIED",
-            format!("Cluster {cluster} doesn't let the console manage its users. An operator allows that with `coffer-admin enroll`."),
+            format!("Cluster {cluster} doesn't let the console manage its users. An operator allows that with `coffer-admin enroll --database-users`."),
         ),
         (_, Some(13)) => Problem::unsupported("The console manages only roles on databases. An operator manages the others with `coffer user`."),
         (ErrorKind::Refused, _) => Problem::invalid(format!("Cluster {cluster} refused: {error}")),

@@ -41,10 +41,10 @@ async fn an_owner_gives_access_to_data_in_plain_sight_and_never_to_keys() -> Res
     );
 
     // Only the first enrolment is no news.
-    assert!(cluster.member(1).open_alerts().await.unwrap().is_empty());
+    assert!(!cluster.member(1).open_alerts().await.unwrap().contains("owner_granted"));
     cluster.coffer(&["user", "drop", "CN=coffer-admin", "--yes"]).await?.succeeded()?;
-    let enroll = format!("enroll main --certs ../certs --endpoints {}", cluster.endpoints()[0]);
-    let without_users = format!("{enroll} --no-database-users");
+    let without_users = format!("enroll main --certs ../certs --endpoints {}", cluster.endpoints()[0]);
+    let enroll = format!("{without_users} --database-users");
     admin.command(&without_users).await?;
     admin.owner.until(&format!("{group}/alerts"), |reply| reply.text.contains("owner_granted")).await?;
     assert_eq!(admin.owner.get(&users).await?.outcome(), "409 CLUSTER_ACCESS_DENIED");

@@ -99,7 +99,11 @@ impl Admin {
         fs::write(admin.directory.join("password"), PASSWORD)?;
         let endpoints = cluster.endpoints().join(",");
         let certs = if certs.exists() { "--certs ../certs" } else { "" };
-        admin.command(&format!("init --listen 127.0.0.1:{port} --endpoints {endpoints} {certs}")).await?;
+        admin
+            .command(&format!(
+                "init --database-users --listen 127.0.0.1:{port} --endpoints {endpoints} {certs}"
+            ))
+            .await?;
         admin.configure(|config| {
             configure(config.replace("\"30s\"", "\"2s\"").replace("= 600", "= 100000"))
         })?;
