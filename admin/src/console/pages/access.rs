@@ -129,6 +129,11 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
 pub async fn act_on_one(v: &mut Visit) -> Result<Done> {
     let account = named(v)?.clone();
     let role = chosen_role(v);
+    if v.form.get("action") == "role" && v.form.get("had") != roles_of(v, &account) {
+        // The form preselects the role that the account had, so saving a stale form would give a revoked role back.
+        v.form.0.clear();
+        return Err(Problem::changed_meanwhile());
+    }
     let id = account.id;
     let scope = &mut v.scope;
     let saved = |()| Done::new("The change was saved.");

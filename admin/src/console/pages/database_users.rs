@@ -82,8 +82,18 @@ fn wanted_roles(form: &Fields) -> Result<Option<Vec<UserRole>>> {
             }
         }
     }
-    let had = form.get("had").parse().unwrap_or(0);
-    Ok((roles.len() != kept || kept != had).then_some(roles))
+    Ok((roles.len() != kept || kept != form.all("had").len()).then_some(roles))
+}
+
+/// Refuses a form that shows other roles than `user` has now. Saving that form would undo a revocation or a grant.
+async fn check_form_is_current(v: &mut Visit, clusters: &[String], user: &UserName) -> Result<()> {
+    let copies = users::find(&v.scope, clusters, user).await?;
+    let present = copies.values().flat_map(|copy| &copy.wording.roles).map(ToString::to_string);
+    if BTreeSet::from_iter(present) == BTreeSet::from_iter(v.form.all("had")) {
+        return Ok(());
+    }
+    v.form.0.clear();
+    Err(Problem::changed_meanwhile())
 }
 
 pub async fn act(v: &mut Visit) -> Result<Done> {
@@ -106,6 +116,9 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
             ("The user was created. The project's owners are told.", password)
         }
         "change" => {
+            if roles.is_some() {
+                check_form_is_current(v, &here, &user).await?;
+            }
             let password = (v.form.get("renew") == "true").then(Secret::generate);
             users::update(
                 &mut v.scope,
@@ -136,8 +149,8 @@ mod tests {
         let wanted =
             |form: &str| wanted_roles(&Fields::decode(form.as_bytes())).map(|roles| roles.map(listed)).ok();
         let set = |roles: &str| Some(Some(roles.to_owned()));
-        assert_eq!(wanted("had=1&keep=read@a&role-1=&renew=true"), Some(None));
-        assert_eq!(wanted("had=2&keep=read@a"), set("read@a"));
+        assert_eq!(wanted("had=read@a&keep=read@a&role-1=&renew=true"), Some(None));
+        assert_eq!(wanted("had=read@a&had=read@b&keep=read@a"), set("read@a"));
         assert_eq!(wanted("role-1=read&database-1=+b&role-2=clerk@shop"), set("read@b, clerk@shop"));
         assert_eq!([wanted("role-1=read"), wanted("role-1=readAnyDatabase&database-1=b")], [None, None]);
     }
