@@ -52,6 +52,16 @@ async fn a_project_and_a_schedule_read_back_as_they_were_written() -> Result<()>
     owner.ok("PATCH", &schedule, written.clone()).await?;
     let found = owner.get(&schedule).await?.json();
     assert!(written.as_object().unwrap().iter().all(|(field, value)| found[field] == *value), "{found}");
+
+    owner.ok("PATCH", &schedule, json!({ "copySettings": [], "autoExportEnabled": false })).await?;
+    for promise in [
+        json!({ "copySettings": [{ "cloudProvider": "AWS", "regionName": "EU_WEST_1", "frequencies": ["DAILY"] }] }),
+        json!({ "extraRetentionSettings": [{ "frequencyType": "DAILY", "retentionDays": 30 }] }),
+        json!({ "autoExportEnabled": true, "restoreWindowDays": 1 }),
+    ] {
+        assert_eq!(owner.send("PATCH", &schedule, promise).await?.outcome(), "403 FEATURE_UNSUPPORTED");
+    }
+    assert_eq!(owner.get(&schedule).await?.json()["restoreWindowDays"], 4);
     admin.stop().await?;
     cluster.finish()
 }

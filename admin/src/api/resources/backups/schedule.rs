@@ -3,6 +3,7 @@
 use coffer_client::backups::BackupPolicy;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::reader;
 use crate::actions::backups;
@@ -54,6 +55,29 @@ struct ScheduleChange {
     reference_minute_of_hour: Option<u8>,
     /// At most one. Its items replace all current ones.
     policies: Option<Vec<Policy>>,
+    /// Not supported, unless empty.
+    copy_settings: Option<Vec<Value>>,
+    /// Not supported, unless empty.
+    extra_retention_settings: Option<Vec<Value>>,
+    /// Not supported, unless false.
+    auto_export_enabled: Option<bool>,
+}
+
+impl ScheduleChange {
+    /// Refuses Atlas's settings that promise more copies, or a longer retention, than the cluster would keep.
+    fn check_supported(&self) -> Result<()> {
+        let has_items = |list: &Option<Vec<Value>>| list.as_ref().is_some_and(|list| !list.is_empty());
+        let refusal = if has_items(&self.copy_settings) {
+            "A cluster has one store of backups, so copySettings must be empty. Replicate the bucket in its storage service instead."
+        } else if has_items(&self.extra_retention_settings) {
+            "extraRetentionSettings must be empty. Set the retention in the policy's items instead."
+        } else if self.auto_export_enabled == Some(true) {
+            "Snapshots are not exported, so autoExportEnabled must be false. The store of backups is already in your own bucket."
+        } else {
+            return Ok(());
+        };
+        Err(Problem::unsupported(refusal))
+    }
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -82,6 +106,7 @@ async fn get(call: Call, (): ()) -> Result<Schedule> {
 }
 
 async fn change(mut call: Call, change: ScheduleChange) -> Result<Schedule> {
+    change.check_supported()?;
     let mut wanted = match change.policies.as_deref().unwrap_or_default() {
         [] => BackupPolicy::default(),
         [only] => policy(&only.policy_items)?,
