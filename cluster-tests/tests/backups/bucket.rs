@@ -131,6 +131,8 @@ async fn a_lock_that_is_turned_on_starts_a_locked_chain() -> anyhow::Result<()> 
     let unlocked = idle(&cluster).await?;
     assert!(set(&cluster, &["--lock", "compliance"]).await?.contains("stay unlocked"));
     assert!(warnings.contains("lack s3:GetObjectVersion"), "{warnings}");
+    // The lock stays when the store is named again.
+    assert!(!set(&cluster, &[]).await?.contains("no longer locked"));
     newer(&cluster, unlocked).await?;
     let newest = cluster.client()?.backups().show().await?.newest.context("a backup")?;
     let chain = objects(&cluster, &format!("/{}/", newest.chain));

@@ -148,9 +148,7 @@ fn lock_warning(before: &BackupRecord, store: &BackupStore) -> Option<String> {
         return None;
     }
     let text = match (old, store.lock()) {
-        (_, ObjectLock::None) => {
-            "new backups are no longer locked: to keep the lock, repeat this with --lock"
-        }
+        (_, ObjectLock::None) => "new backups are no longer locked; existing backups keep their locks",
         (ObjectLock::None, _) => {
             "existing backups stay unlocked and can be deleted: the lock holds from the next full backup on, which is due now"
         }

@@ -40,13 +40,13 @@ struct Store {
     region: String,
     profile: String,
     role_arn: String,
-    lock: Lock,
+    /// If a change leaves the lock out, the present lock stays.
+    lock: Option<Lock>,
 }
 
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 enum Lock {
-    #[default]
     None,
     Governance,
     Compliance,
@@ -113,18 +113,21 @@ impl From<BackupStore> for Store {
             ObjectLock::Compliance => Lock::Compliance,
         };
         let BackupStore { url, endpoint, region, profile, role_arn, .. } = store;
-        Self { url, endpoint, region, profile, role_arn, lock }
+        Self { url, endpoint, region, profile, role_arn, lock: Some(lock) }
     }
 }
 
-impl From<Store> for BackupStore {
-    fn from(Store { url, endpoint, region, profile, role_arn, lock }: Store) -> Self {
+impl Store {
+    /// The store that a change asks for, where `present` is the lock of the cluster's present store.
+    fn wanted(self, present: ObjectLock) -> BackupStore {
+        let Self { url, endpoint, region, profile, role_arn, lock } = self;
         let lock = match lock {
-            Lock::None => ObjectLock::None,
-            Lock::Governance => ObjectLock::Governance,
-            Lock::Compliance => ObjectLock::Compliance,
+            None => present,
+            Some(Lock::None) => ObjectLock::None,
+            Some(Lock::Governance) => ObjectLock::Governance,
+            Some(Lock::Compliance) => ObjectLock::Compliance,
         };
-        Self { url, endpoint, region, profile, role_arn, lock: lock.into() }
+        BackupStore { url, endpoint, region, profile, role_arn, lock: lock.into() }
     }
 }
 
@@ -145,8 +148,13 @@ async fn get(call: Call, (): ()) -> Result<BackupState> {
 
 async fn change(mut call: Call, BackupChange { store, paused, expire }: BackupChange) -> Result<BackupState> {
     let policy = BackupPolicy { paused, expire, ..BackupPolicy::default() };
-    let warnings =
-        backups::set(&mut call.scope, call.path.get("clusterName"), store.map(Into::into), policy).await?;
+    let store = match store {
+        Some(store) => {
+            Some(store.wanted(reader(&call).await?.show().await?.store.unwrap_or_default().lock()))
+        }
+        None => None,
+    };
+    let warnings = backups::set(&mut call.scope, call.path.get("clusterName"), store, policy).await?;
     let mut state = get(call, ()).await?;
     state.problems.extend(warnings);
     Ok(state)
@@ -180,4 +188,19 @@ async fn rewrap(mut call: Call, old: Rewrap) -> Result<BackupKeys> {
     let mut keys = keys(call, ()).await?;
     keys.problems.extend(warnings);
     Ok(keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_lock_stays_unless_a_change_names_another() {
+        let lock =
+            |body| serde_json::from_value::<Store>(body).unwrap().wanted(ObjectLock::Compliance).lock();
+        assert_eq!(lock(json!({ "url": "s3://backups/set" })), ObjectLock::Compliance);
+        assert_eq!(lock(json!({ "url": "s3://backups/set", "lock": "NONE" })), ObjectLock::None);
+    }
 }

@@ -114,7 +114,7 @@ pub struct SetBackups {
     #[arg(long, value_name = "ARN", requires = "to")]
     pub role: Option<String>,
     /// Lock objects while backups need them. The bucket needs Object Lock in S3, object retention in Google, or
-    /// version-level immutability in Azure. A change starts a full backup.
+    /// version-level immutability in Azure. A change starts a full backup [default: the present lock].
     #[arg(long, value_enum, requires = "to")]
     pub lock: Option<Lock>,
     /// The time between backups [initially: 1d].
@@ -140,6 +140,8 @@ pub struct SetBackups {
 /// The modes of a lock on objects.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Lock {
+    /// New objects are not locked.
+    None,
     /// Users with a special permission can lift it.
     Governance,
     /// Nobody can lift it.

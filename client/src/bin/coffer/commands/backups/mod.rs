@@ -26,7 +26,10 @@ pub async fn run(cx: &mut Context, args: Backup) -> Result<(), Failure> {
         ..SetBackupsRequest::default()
     };
     match args {
-        Backup::Set(args) => set(cx, change(*args)).await,
+        Backup::Set(args) => {
+            let lock = wanted_lock(cx, &args).await?;
+            set(cx, change(*args, lock)).await
+        }
         Backup::Pause => set(cx, pause(true)).await,
         Backup::Resume => set(cx, pause(false)).await,
         Backup::Forget { url, yes } => {
@@ -84,12 +87,17 @@ pub async fn run(cx: &mut Context, args: Backup) -> Result<(), Failure> {
     }
 }
 
-fn change(args: SetBackups) -> SetBackupsRequest {
-    let lock = match args.lock {
-        None => ObjectLock::None,
+/// The lock of the store that `args` name. Without `--lock`, the present lock stays.
+async fn wanted_lock(cx: &Context, args: &SetBackups) -> Result<ObjectLock, Failure> {
+    Ok(match args.lock {
+        None if args.to.is_some() => cx.client.backups().show().await?.store.unwrap_or_default().lock(),
+        None | Some(Lock::None) => ObjectLock::None,
         Some(Lock::Governance) => ObjectLock::Governance,
         Some(Lock::Compliance) => ObjectLock::Compliance,
-    };
+    })
+}
+
+fn change(args: SetBackups, lock: ObjectLock) -> SetBackupsRequest {
     let store = args.to.map(|url| BackupStore {
         url,
         endpoint: args.s3_endpoint.unwrap_or_default(),
