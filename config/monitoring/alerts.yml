@@ -304,6 +304,18 @@ groups:
         annotations:
           summary: A standby doesn't answer, or lacks recent writes
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0106"
+      - alert: CofferNoBackups
+        expr: coffer_alerts{kind="no_backups"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The replica set takes no backups
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0107"
+      - alert: CofferKeyOptionIgnored
+        expr: coffer_alerts{kind="key_option_ignored"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A member's configuration names a standby key or a Region that the key settings lack
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0108"
       - alert: CofferDiskSlow
         expr: coffer_alerts{kind="disk_slow"} > 0
         labels: {severity: warning}

@@ -7,7 +7,10 @@ use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::{alerts, audit};
 use coffer_proto::internal::v1::MemberKeysRecord;
-use coffer_proto::v1::{AcknowledgeAlertRequest, Alert, AlertsRequest, StatusRequest, VerifyAuditRequest};
+use coffer_proto::v1::{
+    AcknowledgeAlertRequest, Alert, AlertsRequest, BackupPolicy, BackupStore, SetBackupsRequest,
+    StatusRequest, VerifyAuditRequest,
+};
 use coffer_proto::wire::reason as reasons;
 use tonic::Code;
 
@@ -143,5 +146,33 @@ async fn without_a_log_there_is_nothing_to_verify() {
     set.elect(1).await;
     let refused = set.member(1).key_admin().verify_audit(VerifyAuditRequest {}).await.unwrap_err();
     assert!(refused.message().contains("can't open"), "{refused}");
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_set_with_data_and_without_running_backups_has_an_alert() {
+    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let client = set.client();
+    let until_alert = async |is_open: bool| {
+        until("the alert no_backups", || async { set.member(1).has_alert("no_backups") == is_open }).await;
+    };
+    super::tenants::insert(&client, "shop", vec![bson::doc! {}]).await;
+    assert!(!set.member(1).has_alert("no_backups"), "the replica set is being set up");
+    set.set_clocks(16 * 60_000);
+    // The leader believes a jump of its clock only after a confirmation.
+    let now_ms = bson::DateTime::now().timestamp_millis() + 16 * 60_000;
+    super::tenants::eventually(async || client.admin().confirm_time(now_ms).await).await;
+    until_alert(true).await;
+
+    let folder = set.folder().join("store");
+    fs::create_dir(&folder).unwrap();
+    let store = Some(BackupStore { url: folder.display().to_string(), ..BackupStore::default() });
+    client.backups().set(SetBackupsRequest { store, ..SetBackupsRequest::default() }).await.unwrap();
+    until_alert(false).await;
+    for is_paused in [true, false] {
+        let policy = Some(BackupPolicy { paused: Some(is_paused), ..BackupPolicy::default() });
+        client.backups().set(SetBackupsRequest { policy, ..SetBackupsRequest::default() }).await.unwrap();
+        until_alert(is_paused).await;
+    }
     set.stop().await;
 }

@@ -195,6 +195,10 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "run `coffer status --jobs`, and remove the cause of the job's last error";
     StandbyBehind "CK0106" "standby-behind" "a standby doesn't answer, or lacks recent writes"
         "start the standby, and check its link to the leader";
+    NoBackups "CK0107" "no-backups" "the replica set takes no backups"
+        "run `coffer backup set --to URL`, or `coffer backup resume` if the backups are paused";
+    KeyOptionIgnored "CK0108" "key-option-ignored" "a member's configuration names a standby key or a Region that the key settings lack"
+        "run `coffer kms set-standby` or `coffer kms set-region`, or remove the option";
 
     // Clocks.
     ClockDisagrees "CK0110" "clock-disagrees" "a member's clock disagrees with the replica set's time"

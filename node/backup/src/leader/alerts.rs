@@ -5,6 +5,7 @@ use coffer_archive::time_text;
 use coffer_keys::alerts::AlertKind;
 use coffer_proto::internal::v1::BackupRecord;
 use coffer_replica::Serving;
+use coffer_storage::ADMIN;
 use metrics::gauge;
 
 use super::{BACKUP_TIME, delays, is_encrypted};
@@ -12,10 +13,15 @@ use crate::backups::Backups;
 use crate::error::Result;
 use crate::record::{plain_chains, policy};
 
-/// Raises or clears the alerts about delayed, damaged and unencrypted backups, gaps in the log, and an
+/// How long after its founding a replica set may lack a store for backups without an alert. Operators need some time to set a store up.
+const SETUP_MS: i64 = 15 * 60_000;
+
+/// Raises or clears the alerts about missing, delayed, damaged and unencrypted backups, gaps in the log, and an
 /// unaccepted restore.
 pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord) -> Result<()> {
     let alerts = &backups.keys.alerts;
+    alerts.set_of_set(AlertKind::NoBackups, missing_alert(backups, serving, record).map(str::to_owned));
+
     let delayed = delays::all(backups).find(|delay| delay.is_overdue).map(|delay| delay.text);
     alerts.set_of_set(AlertKind::BackupDelayed, delayed);
 
@@ -52,6 +58,19 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
 
     gauge!(BACKUP_TIME).set(record.newest.as_ref().map_or(0, |backup| backup.time_ms / 1000) as f64);
     Ok(())
+}
+
+/// Returns the text of the alert that no backups are taken; `None` if they are, or if there is nothing to lose yet.
+fn missing_alert(backups: &Backups, serving: &Serving, record: &BackupRecord) -> Option<&'static str> {
+    if !record.stores.is_empty() {
+        return policy(record)
+            .paused
+            .then_some("backups are paused, so no later write can be restored: run `coffer backup resume`");
+    }
+    let is_new =
+        backups.member.founding().is_none_or(|founding| serving.now_ms() - founding.founded_ms < SETUP_MS);
+    let has_data = || serving.engine.databases().ids().iter().any(|id| *id != ADMIN);
+    (!is_new && has_data()).then_some("this replica set has no backups: run `coffer backup set --to URL`")
 }
 
 /// Returns the text of the alert about unencrypted chains; `None` if all chains are encrypted.

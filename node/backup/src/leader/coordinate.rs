@@ -25,6 +25,9 @@ use crate::policy::MAX_CHAINS;
 use crate::record::{self, edit, next_id};
 use crate::staging::applied_switch;
 
+/// How often a replica set without a store is checked for data, which raises an alert.
+const WITHOUT_STORE_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The time between two steps of the coordinator while a job is running.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 /// The time between two steps of the coordinator while there is no job, or the job waits for a retry.
@@ -92,7 +95,7 @@ impl Coordinator {
         alerts::raise(&self.backups, &self.serving, &record)?;
         if record.stores.is_empty() {
             self.problem = None;
-            return Ok(Next::OnWake);
+            return Ok(Next::After(WITHOUT_STORE_INTERVAL));
         }
         let cmk = wanted_cmk(&self.backups, &self.serving)?;
         let arn = cmk.as_ref().map(ToString::to_string).unwrap_or_default();

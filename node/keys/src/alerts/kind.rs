@@ -120,6 +120,10 @@ kinds! {
     CopyStalled "copy_stalled" false CopyStalled;
     /// On a leader: a standby doesn't answer, or lacks recent writes; subject: that member.
     StandbyBehind "standby_behind" false StandbyBehind;
+    /// On a leader: the backups are paused, or were never set up.
+    NoBackups "no_backups" false NoBackups;
+    /// This member's configuration names a standby key or a Region that the key settings lack.
+    KeyOptionIgnored "key_option_ignored" false KeyOptionIgnored;
     /// On a leader: a voter's disk hangs or is far slower than the others; subject: that member.
     DiskSlow "disk_slow" false DiskSlow;
     /// This member's copy of a database that belongs to no tenant is damaged.
