@@ -20,6 +20,8 @@ x-member: &member
   cap_drop: [ALL]
   ulimits: {memlock: 67108864}
   mem_limit: 2g
+  # No swap space, which would hold documents in plain text.
+  memswap_limit: 2g
 
 services:
   setup:

@@ -24,19 +24,35 @@ pub fn budget_warning(budget: u64, limit: Option<u64>) -> Option<String> {
     ))
 }
 
-/// `groups` has the lines of cgroups(7): `id:controllers:path`, without controllers for version 2.
+/// Whether the kernel may write this process's memory to a disk.
+pub fn can_be_swapped_out() -> bool {
+    let read = |path| fs::read_to_string(path).unwrap_or_default();
+    allows_swap(&read("/proc/swaps"), &read("/proc/self/cgroup"), Path::new("/sys/fs/cgroup"))
+}
+
+/// `swaps` has a header, and a line for each swap area. zram keeps its pages in memory.
+fn allows_swap(swaps: &str, groups: &str, root: &Path) -> bool {
+    // Version 1 limits only the sum of memory and swap space, and leaves the choice to `memory.swappiness`.
+    swaps.lines().skip(1).any(|area| !area.starts_with("/dev/zram"))
+        && lowest_value(groups, root, &["memory.swap.max"], &["memory.swappiness"]) != Some(0)
+}
+
 fn lowest_limit(groups: &str, root: &Path) -> Option<u64> {
+    lowest_value(groups, root, &["memory.max", "memory.high"], &["memory.limit_in_bytes"])
+}
+
+/// The lowest number in the named files of the control `groups` and their ancestors. The names differ between the versions of control groups.
+/// `groups` has the lines of cgroups(7): `id:controllers:path`, without controllers for version 2.
+fn lowest_value(groups: &str, root: &Path, version_2: &[&str], version_1: &[&str]) -> Option<u64> {
     let mut files = Vec::new();
     for line in groups.lines() {
         let Some((controllers, path)) = line.split_once(':').and_then(|(_, rest)| rest.split_once(':'))
         else {
             continue;
         };
-        let (root, names): (_, &[&str]) = match controllers {
-            "" => (root.to_owned(), &["memory.max", "memory.high"]),
-            _ if controllers.split(',').any(|name| name == "memory") => {
-                (root.join("memory"), &["memory.limit_in_bytes"])
-            }
+        let (root, names) = match controllers {
+            "" => (root.to_owned(), version_2),
+            _ if controllers.split(',').any(|name| name == "memory") => (root.join("memory"), version_1),
             _ => continue,
         };
         // A container may only see the last of them, as its root.
@@ -103,6 +119,23 @@ mod tests {
         ] {
             assert_eq!(lowest_limit(groups, root.path()), limit, "{groups}");
         }
+    }
+
+    #[test]
+    fn swap_on_a_disk_counts_unless_a_control_group_forbids_swapping() {
+        const HEADER: &str = "Filename Type Size Used Priority\n";
+        let root = tempfile::tempdir().unwrap();
+        for (group, limit) in [("cofferd.service", "0\n"), ("session.scope", "max\n")] {
+            fs::create_dir(root.path().join(group)).unwrap();
+            fs::write(root.path().join(group).join("memory.swap.max"), limit).unwrap();
+        }
+        let allows = |areas: &str, group: &str| {
+            allows_swap(&format!("{HEADER}{areas}"), &format!("0::/{group}\n"), root.path())
+        };
+        assert!(allows("/dev/zram0 partition 8 0 100\n/swapfile file 8 0 -2\n", "session.scope"));
+        assert!(!allows("/swapfile file 8 0 -2\n", "cofferd.service"));
+        assert!(!allows("/dev/zram0 partition 8 0 100\n", "session.scope"));
+        assert!(!allows("", "session.scope"));
     }
 
     #[test]

@@ -174,6 +174,10 @@ impl StartedMember<'_> {
             let text = "can't lock the keys into memory: they may be written to swap space";
             keys.alerts.raise(AlertKind::MemoryNotLocked, "", text);
         }
+        if keyring.encryption_enabled() && machine_memory::can_be_swapped_out() {
+            let text = "documents in this member's memory may be written to swap space in plain text: forbid swap for the member, or encrypt the swap space";
+            keys.alerts.raise(AlertKind::MemoryNotLocked, "swap", text);
+        }
         let options = StorageOptions {
             disk: self.host.disk.clone(),
             clock: rotator.member.clock(),
