@@ -185,6 +185,17 @@ impl<'a> Transit<'a> {
             _ => Cause::ServiceFailed,
         }
     }
+
+    /// Whether no auth method is enabled at the login `path`. An enabled Kubernetes method answers a login without a role with "missing
+    /// role", before it asks Kubernetes. So the answer doesn't depend on an outage of Kubernetes.
+    async fn is_login_disabled(&self, path: &str) -> bool {
+        let answer = self.request(path, Some(&json!({}))).send(self.services.network).await;
+        answer.is_ok_and(|answer| is_bare_denial(&answer))
+    }
+}
+
+fn is_bare_denial(answer: &Answer) -> bool {
+    answer.status == 403 && words(answer).as_deref() == Some(BARE_DENIAL)
 }
 
 /// Whether the key's namespace was deleted or locked.
@@ -211,9 +222,7 @@ impl Login for Transit<'_> {
     async fn inspect(&self, token: &Token) -> TokenState {
         match self.request(LOOKUP_SELF, None).bearer(&token.text).send(self.services.network).await {
             Ok(answer) if answer.status == 200 && answer.body["data"].is_object() => TokenState::Valid,
-            Ok(answer) if answer.status == 403 && words(&answer).as_deref() == Some(BARE_DENIAL) => {
-                TokenState::Blocked
-            }
+            Ok(answer) if is_bare_denial(&answer) => TokenState::Blocked,
             _ => TokenState::Unknown,
         }
     }
@@ -248,7 +257,12 @@ impl Login for Transit<'_> {
             return Token::of(&answer, "/auth/client_token", &answer.body["auth"]["lease_duration"]);
         }
         let Some(words) = words(&answer) else { return Err(answer.error(Cause::ServiceFailed, "", "")) };
-        let cause = self.judge_login(&answer, &words);
+        let cause = match self.judge_login(&answer, &words) {
+            Cause::UnexplainedRefusal if is_bare_denial(&answer) && self.is_login_disabled(&path).await => {
+                Cause::LoginRefused
+            }
+            cause => cause,
+        };
         let advice = match cause {
             Cause::LoginRefused => format!("the role \"{role}\" of {path} must accept this member"),
             Cause::ServiceFailed => String::new(),

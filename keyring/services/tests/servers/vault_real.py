@@ -251,6 +251,14 @@ def record(vault):
     vault.disable_entity("")
     answers["token of no entity"] = vault.call("auth/token/lookup-self", token=token)
     vault.mend("")
+    pod_token = Path(vault.options("kubernetes")["vault"]["token_file"]).read_text().strip()
+    role = {"bound_service_account_names": "coffer", "bound_service_account_namespaces": "db"}
+    vault.own("auth/kubernetes/role/coffer", role)
+    vault.stop_kubernetes("")
+    answers["no kubernetes"] = vault.call(
+        "auth/kubernetes/login", {"role": "coffer", "jwt": pod_token}, token=""
+    )
+    answers["empty login"] = vault.call("auth/kubernetes/login", {}, token="")
     logins = {
         "no entity": vault.disable_entity,
         "no claim": vault.require_claim,

@@ -39,6 +39,7 @@ class RecordedVault(StandIn):
 
     other_signer = fault("other signer")
     disable_login = fault("no login")
+    stop_kubernetes = fault("no kubernetes")
     disable_entity = fault("no entity")
     require_claim = fault("no claim")
     unmount = fault("unmounted")
@@ -48,7 +49,10 @@ class RecordedVault(StandIn):
         refuse_if("sealed" in self.faults, "sealed")
         refuse_if(request.headers.get("x-vault-namespace") != self.namespace, "no login")
         if request.path == "/v1/auth/jwt/login":
-            for name in ["no login", "no role", "other signer", "other subject", "no entity", "no claim"]:
+            refuse_if("no login" in self.faults, "no login")
+            refuse_if("role" not in request.fields, "empty login")
+            refuse_if("no kubernetes" in self.faults, "no kubernetes")
+            for name in ["no role", "other signer", "other subject", "no entity", "no claim"]:
                 refuse_if(name in self.faults, name)
             refuse_if(request.fields["role"] != "coffer", "no role")
             refuse_if(is_expired(request.fields["jwt"]), "expired login")

@@ -46,10 +46,10 @@ async fn a_slow_login_hides_no_denial() {
     }
 }
 
-/// Vault refuses a Kubernetes login with the same message whether Kubernetes is down or the member's entity was
+/// Vault refuses a Kubernetes login with the same message whether Kubernetes is down, or the auth method or the member's entity was
 /// disabled, so the message alone can't prove a revocation.
 #[tokio::test]
-async fn a_refused_kubernetes_login_is_a_denial_only_if_the_last_token_is_blocked_too() {
+async fn a_refused_kubernetes_login_is_a_denial_only_if_the_method_is_gone_or_the_last_token_is_blocked() {
     let server = KeyServer::start("vault");
     server.ask("issue_long_tokens", "");
     let mut options = server.options.clone();
@@ -58,7 +58,9 @@ async fn a_refused_kubernetes_login_is_a_denial_only_if_the_last_token_is_blocke
     let kms = services(&options);
     let wrap = stored(&kms, &server.key).await;
     for (action, expected) in [
-        ("disable_login", "Misconfigured UnexplainedRefusal"),
+        ("stop_kubernetes", "Misconfigured UnexplainedRefusal"),
+        ("mend", FINE),
+        ("disable_login", "Denied LoginRefused"),
         ("mend", FINE),
         ("disable_entity", "Denied LoginRefused"),
         ("forget_tokens", "Misconfigured UnexplainedRefusal"),
@@ -146,6 +148,8 @@ async fn real_vault_takes_agents_certificates_and_the_printed_commands() {
     assert_verdict(&verdict(&kms, &wrap).await, "Misconfigured UnexplainedRefusal", "Kubernetes is down");
     server.ask("shell", "vault write auth/kubernetes/role/coffer bound_service_account_names=other");
     assert_verdict(&verdict(&services(&options), &wrap).await, "Denied LoginRefused", "another account");
+    server.ask("shell", "vault auth disable kubernetes");
+    assert_verdict(&verdict(&kms, &wrap).await, "Denied LoginRefused", "the method is disabled");
 }
 
 /// Compares our requests with the requests that the vendors' SDKs send for the same calls, as recorded by `sdks.py`.
