@@ -6,7 +6,7 @@ use coffer_keyring::{ClusterId, MemberId, SealedKeystore};
 use coffer_keys::Keys;
 use coffer_keys::cmk::{EncryptionSection, KeyAccess, Provider};
 use coffer_keys::settings::{KeySettings, check_kms};
-use coffer_proto::internal::v1::{CheckKmsRequest, KeyTargetsRecord};
+use coffer_proto::internal::v1::{CheckKmsRequest, KeyTargetsRecord, SettingsRecord, TenantRecord};
 use coffer_proto::v1;
 use coffer_proto::v1::kms_change_request::Change;
 use coffer_proto::v1::{
@@ -347,4 +347,40 @@ async fn only_the_leader_changes_settings() {
         follower.key_admin().kms_change(super::not_forwarded(request(set_policy(30)))).await.unwrap_err();
     assert_eq!((status.code(), reason(&status).0.as_str()), (Code::Unavailable, reasons::NOT_LEADER));
     set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_setting_of_a_private_network_covers_the_keys_of_tenants() {
+    // An address that is reserved for documentation. The member refuses the address before it connects.
+    const SERVER: &str = "192.0.2.1:8200";
+    let folder = tempfile::tempdir().unwrap();
+    let cmk = LocalKmsAdmin::new(folder.path()).create(&region("eu-central-1"), false).unwrap();
+    let mut encryption = EncryptionSection {
+        provider: Provider::Local,
+        cmk_arn: cmk.to_string(),
+        local_dir: folder.path().to_owned(),
+        ..EncryptionSection::default()
+    };
+    encryption.vault.servers = vec![format!("https://{SERVER}")];
+    let access = KeyAccess::new(&encryption, MemberId(1)).unwrap();
+    access
+        .adopt(SettingsRecord { version: 1, require_private_network: true, ..(*access.settings()).clone() })
+        .unwrap();
+    let identity = MemberIdentity {
+        cluster_id: ClusterId::generate(),
+        member_id: MemberId(1),
+        address: "127.0.0.1:27101".to_owned(),
+    };
+    let keys = Keys::new(Member::new(identity, limits()), access);
+    let tenant = TenantRecord {
+        id: 7,
+        key: format!("vault://{SERVER}/transit/acme"),
+        key_version: 1,
+        login: Some(v1::TenantLogin { vault_role: "coffer".to_owned(), ..Default::default() }),
+        login_seed: vec![1; 32].into(),
+        wrapped_key: b"vault:v1:AAAA".to_vec().into(),
+        ..TenantRecord::default()
+    };
+    let problem = coffer_keys::tenants::try_key(&keys, &tenant.encode_to_vec()).await;
+    assert!(problem.contains("a private network is required"), "{problem}");
 }

@@ -197,9 +197,12 @@ impl KeyAccess {
 
     /// Whether public addresses of KMS and STS are refused now.
     pub fn private_network_active(&self) -> bool {
-        let required =
-            self.config.require_private_network || self.state.read().kms_settings.require_private_network;
-        self.config.provider == Provider::Aws && required
+        self.config.provider == Provider::Aws && self.requires_private_network()
+    }
+
+    /// Whether this member's configuration or the key settings require private addresses of key services.
+    pub(crate) fn requires_private_network(&self) -> bool {
+        self.config.require_private_network || self.state.read().kms_settings.require_private_network
     }
 
     /// Returns the configured rule for an unavailable custom or external key store.

@@ -10,12 +10,13 @@ use std::time::Duration;
 use coffer_keyring::health::{Verdict, probe};
 use coffer_keyring::kms::{EncryptionContext, KeyName, Kms, Region, help_codes, validate};
 use coffer_proto::internal::v1::{CheckKmsRequest, SettingsRecord};
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, join3};
 use tokio::time::timeout;
 
 use super::{Finding, KeySettings, codes};
 use crate::Keys;
 use crate::cmk::{KeyAccess, Provider, same_provider};
+use crate::tenants::tenant_needing_public_network;
 
 /// The time limit of a test: the home Region answers within the 5 s of a probe, then the other Regions in parallel
 /// within another 5 s; a key in use is tested concurrently.
@@ -33,15 +34,29 @@ pub async fn check_kms(keys: &Keys, request: &CheckKmsRequest) -> Vec<Finding> {
         ));
     }
     let current = request.current.as_ref();
-    let asked = async { join(ask(keys, &settings, current), denied_now(keys, &settings, current)).await };
+    let asked = join3(
+        ask(keys, &settings, current),
+        denied_now(keys, &settings, current),
+        locked_tenant(keys, &settings),
+    );
     match timeout(CHECK_LIMIT, asked).await {
-        Ok((found, denied)) => findings.extend(denied.into_iter().chain(found)),
+        Ok((found, denied, locked)) => findings.extend(denied.into_iter().chain(found).chain(locked)),
         Err(_) => {
             let problem = format!("KMS timed out after {CHECK_LIMIT:?}");
             findings.push(Finding::error(help_codes::UNREACHABLE, problem));
         }
     }
     findings
+}
+
+/// Returns a finding if `settings` newly require a private network, and a tenant's key service is not in that network.
+async fn locked_tenant(keys: &Keys, settings: &SettingsRecord) -> Option<Finding> {
+    if !settings.require_private_network || keys.access.requires_private_network() {
+        return None;
+    }
+    tenant_needing_public_network(keys)
+        .await
+        .map(|problem| Finding::error(help_codes::PUBLIC_ENDPOINT, problem))
 }
 
 async fn ask(keys: &Keys, record: &SettingsRecord, current: Option<&SettingsRecord>) -> Vec<Finding> {

@@ -74,6 +74,8 @@ pub(super) struct TenantKeyUser<'a> {
     probed_revision: u64,
     /// The client for the tenant's key service, which is set up anew when the key or the login changes.
     service: Option<Arc<TenantService>>,
+    /// Whether `service` refuses public addresses.
+    is_service_private: bool,
     describe: Describe,
     last_result: ProbeResult,
     new_probe: Option<NewProbe>,
@@ -98,6 +100,7 @@ impl<'a> TenantKeyUser<'a> {
             revision,
             probed_revision: revision,
             service: None,
+            is_service_private: false,
             describe: Describe::Always,
             last_result: ProbeResult::GRANTED,
             new_probe: None,
@@ -154,10 +157,13 @@ impl<'a> TenantKeyUser<'a> {
     }
 
     fn service(&mut self) -> Result<Arc<TenantService>, KmsError> {
-        if let Some(service) = &self.service {
+        let keys = &self.holder.keys;
+        let is_private = keys.access.requires_private_network();
+        if let Some(service) = self.service.as_ref().filter(|_| self.is_service_private == is_private) {
             return Ok(service.clone());
         }
-        let service = Arc::new(TenantService::new(&self.holder.keys, &self.record)?);
+        let service = Arc::new(TenantService::on_network(keys, &self.record, is_private)?);
+        self.is_service_private = is_private;
         Ok(self.service.insert(service).clone())
     }
 

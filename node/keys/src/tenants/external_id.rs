@@ -164,10 +164,11 @@ async fn check(keys: &Keys, tenant: &TenantRecord) -> Result<(), KmsError> {
     let section = EncryptionSection {
         role_arn: role.to_owned(),
         external_id: tenant.external_id.clone(),
+        require_private_network: keys.access.requires_private_network(),
         ..config.clone()
     };
-    let attempts =
-        check_external_id(section.aws(keys.member.identity().member_id), &keys.tenants.aws, key.region());
+    let shared = keys.tenants.shared_aws(section.require_private_network);
+    let attempts = check_external_id(section.aws(keys.member.identity().member_id), shared, key.region());
     let timed_out = |_| KmsError::from_code("TimeoutError", "STS took too long to answer").of_credentials();
     let how = match timeout(PROBE_LIMIT, attempts).await.map_err(timed_out)?? {
         ExternalIdCheck::Required => return Ok(()),

@@ -27,10 +27,15 @@ impl TenantService {
     /// Sets up the client for a tenant's key, without sending requests. Endpoints, CAs and time limits come from the member's
     /// configuration, and roles and identities from the tenant's record.
     pub(super) fn new(keys: &Keys, tenant: &TenantRecord) -> Result<Self, KmsError> {
+        Self::on_network(keys, tenant, keys.access.requires_private_network())
+    }
+
+    /// As [`Self::new`], but `is_private` decides whether public addresses are refused.
+    pub(super) fn on_network(keys: &Keys, tenant: &TenantRecord, is_private: bool) -> Result<Self, KmsError> {
         Self::configured(
-            keys.access.config(),
+            EncryptionSection { require_private_network: is_private, ..keys.access.config().clone() },
             keys.member.identity().member_id,
-            Some(&keys.tenants.aws),
+            Some(keys.tenants.shared_aws(is_private)),
             keys.access.tenant_runtime(),
             keys.access.key_store(),
             tenant,
@@ -38,7 +43,7 @@ impl TenantService {
     }
 
     fn configured(
-        config: &EncryptionSection,
+        mut config: EncryptionSection,
         member: MemberId,
         aws: Option<&SharedAws>,
         runtime: Option<&Handle>,
@@ -50,12 +55,9 @@ impl TenantService {
         }
         let unusable = |why: String| KmsError::misconfigured("TenantMisconfigured", why);
         let key = KeyName::parse(&tenant.key).map_err(|error| unusable(error.to_string()))?;
-        let mut config = config.clone();
         let login = tenant.login.clone().unwrap_or_default();
         (config.vault.role, config.vault.login_mount) = (login.vault_role, login.vault_login_mount);
         config.google.service_account = login.google_service_account;
-        // Only the member's own `require_private_network` applies to tenants. The key settings' requirement is about the replica
-        // set's key, whose owner must not lock the tenants whose key services have public addresses.
         let identity = SettingsRecord {
             external_id: if login.aws_role_arn.is_empty() {
                 String::new()
@@ -170,7 +172,7 @@ pub async fn unwrap_key(
     member: MemberId,
     tenant: &TenantRecord,
 ) -> Result<TenantKey, KmsError> {
-    TenantService::configured(config, member, None, None, KeyStoreRule::default(), tenant)?
+    TenantService::configured(config.clone(), member, None, None, KeyStoreRule::default(), tenant)?
         .unwrap(tenant)
         .await
 }

@@ -37,11 +37,18 @@ pub(crate) struct Registry {
     pub(super) started_ms: OnceLock<i64>,
     /// Set when a lock has failed to remove a tenant's key from memory, so that the member must restart. The text names the tenant.
     pub(super) lingering_key: watch::Sender<Option<String>>,
-    /// What the tenants' clients of AWS have in common.
-    pub(super) aws: SharedAws,
+    /// What the tenants' clients of AWS have in common, while public addresses are allowed.
+    aws: SharedAws,
+    /// What the tenants' clients of AWS have in common, while a private network is required.
+    private_aws: SharedAws,
 }
 
 impl Registry {
+    /// The connections and credentials that the tenants' clients of AWS share.
+    pub(super) fn shared_aws(&self, is_private: bool) -> &SharedAws {
+        if is_private { &self.private_aws } else { &self.aws }
+    }
+
     /// The awake tenants, sorted by id.
     pub(super) fn all(&self) -> Vec<Arc<AwakeTenant>> {
         self.awake.lock().values().cloned().collect()
