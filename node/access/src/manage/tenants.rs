@@ -1,5 +1,5 @@
-//! Grants on tenants: new ones need their tenant, and none outlives it. What a tenant's logins have granted on a name ends when the
-//! name leaves the tenant.
+//! Grants on tenants: new ones need their tenant, and none outlives it. All rights on a name end when the
+//! name leaves its tenant, because another tenant can then get the name.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -88,7 +88,7 @@ pub async fn forget_tenant(
     // A database that exists has matched its patterns, but was never converted.
     let is_its_name =
         |name: &str| TenantRecords::covers(&tenant, name) && serving.engine.databases().id(name).is_none();
-    let after = without_rights_on(&before, |_, database| database == scope || is_its_name(database));
+    let after = without_rights_on(&before, |database| database == scope || is_its_name(database));
     store_revocation(access, &tenant, (&before, &after), "its rights", deadline).await
 }
 
@@ -112,9 +112,8 @@ impl Logins for Access {
                         .is_none_or(|id| databases.tenant_of(id) == Some(TenantId(tenant.id)))
             };
             let before = self.users()?;
-            // The tenant's logins can change only the users and roles of the tenant's own databases.
-            let after = without_rights_on(&before, |home, database| {
-                is_own(home) && is_own(database) && !TenantRecords::matches(kept_patterns, database)
+            let after = without_rights_on(&before, |database| {
+                is_own(database) && !TenantRecords::matches(kept_patterns, database)
             });
             let what = "rights on names that leave it";
             store_revocation(self, tenant, (&before, &after), what, &deadline).await?;
@@ -186,27 +185,26 @@ async fn note_revoked(
     store::edit(serving, tenant, note).await.map(drop)
 }
 
-/// Takes away the rights that `is_meant` selects, given the database of their holder and the database that they are on. Drops the users
-/// and roles of a database whose own rights are selected, and those that are left without rights.
-fn without_rights_on(before: &Users, is_meant: impl Fn(&str, &str) -> bool) -> Users {
+/// Takes away the rights that `is_meant` selects by their database. Drops the users and roles of a selected database, and the users and
+/// roles that are left without rights.
+fn without_rights_on(before: &Users, is_meant: impl Fn(&str) -> bool) -> Users {
     let mut after = before.clone();
     let mut dropped = BTreeSet::new();
-    let is_kept = |dropped: &BTreeSet<UserName>, holder: &UserName, grant: &GrantedRole| {
-        !is_meant(&holder.database, &grant.database)
-            && !dropped.contains(&UserName::new(&grant.database, &grant.role))
+    let is_kept = |dropped: &BTreeSet<UserName>, grant: &GrantedRole| {
+        !is_meant(&grant.database) && !dropped.contains(&UserName::new(&grant.database, &grant.role))
     };
     // Dropping a role can leave those empty that inherit it.
     loop {
         let known = dropped.len();
         after.roles.edit().retain(|name, role| {
-            let is_affected = role.privileges.iter().any(|one| is_meant(&name.database, &one.database))
-                || !role.roles.iter().all(|one| is_kept(&dropped, name, one));
+            let is_affected = role.privileges.iter().any(|one| is_meant(&one.database))
+                || !role.roles.iter().all(|one| is_kept(&dropped, one));
             if is_affected {
                 let role = Arc::make_mut(role);
-                role.privileges.retain(|privilege| !is_meant(&name.database, &privilege.database));
-                role.roles.retain(|grant| is_kept(&dropped, name, grant));
+                role.privileges.retain(|privilege| !is_meant(&privilege.database));
+                role.roles.retain(|grant| is_kept(&dropped, grant));
             }
-            let goes = is_meant(&name.database, &name.database)
+            let goes = is_meant(&name.database)
                 || (is_affected
                     && role.privileges.is_empty()
                     && role.roles.is_empty()
@@ -219,11 +217,11 @@ fn without_rights_on(before: &Users, is_meant: impl Fn(&str, &str) -> bool) -> U
         }
     }
     after.by_name.retain(|name, user| {
-        let is_affected = !user.roles.iter().all(|grant| is_kept(&dropped, name, grant));
+        let is_affected = !user.roles.iter().all(|grant| is_kept(&dropped, grant));
         if is_affected {
-            Arc::make_mut(user).roles.retain(|grant| is_kept(&dropped, name, grant));
+            Arc::make_mut(user).roles.retain(|grant| is_kept(&dropped, grant));
         }
-        let goes = is_meant(&name.database, &name.database) || (is_affected && user.roles.is_empty());
+        let goes = is_meant(&name.database) || (is_affected && user.roles.is_empty());
         !goes || user.roles.iter().any(owns_key)
     });
     after
@@ -272,7 +270,7 @@ mod tests {
                 UserRecord { roles: grants(roles), ..Default::default() }.into(),
             );
         }
-        let after = without_rights_on(&users, |_, database| ["acme", "tenant/acme"].contains(&database));
+        let after = without_rights_on(&users, |database| ["acme", "tenant/acme"].contains(&database));
         let left =
             Vec::from_iter(after.by_name.iter().map(|(name, user)| (name.name.as_str(), user.roles.clone())));
         assert_eq!(

@@ -9,7 +9,7 @@ use crate::tests::tenants::insert;
 use crate::tests::{ReplicaSet, limits};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn narrower_patterns_take_away_what_the_tenant_could_have_granted() {
+async fn narrower_patterns_take_away_all_rights_on_the_names_that_leave() {
     let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let client = set.client();
     create_tenant(&client, "acme", MANAGED_KEY, &["acme", "acme_*"]).await;
@@ -19,7 +19,7 @@ async fn narrower_patterns_take_away_what_the_tenant_could_have_granted() {
     client.database("acme_labs").run_command(&role).await.unwrap();
     create_user(&client, "acme_labs", &["read@acme_labs"]).await;
     create_user(&client, "acme", &["read@acme", "read@acme_labs", "read@ACME_new"]).await;
-    create_user(&client, "admin", &["clerk@acme_labs", "read@acme_labs"]).await;
+    create_user(&client, "admin", &["clerk@acme_labs", "read@acme_labs", "read@acme"]).await;
 
     // A refused change takes nothing away.
     let refusal = set_patterns(&client, &["acme"]).await.unwrap_err().to_string();
@@ -32,11 +32,7 @@ async fn narrower_patterns_take_away_what_the_tenant_could_have_granted() {
     set_patterns(&client, &["acme"]).await.unwrap();
     assert_eq!(roles(&client, "acme_labs").await, None);
     assert_eq!(roles(&client, "acme").await.unwrap(), ["read@acme"]);
-    assert_eq!(
-        roles(&client, "admin").await.unwrap(),
-        ["read@acme_labs"],
-        "only an operator can have granted this role"
-    );
+    assert_eq!(roles(&client, "admin").await.unwrap(), ["read@acme"]);
     set.stop().await;
 }
 
