@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use coffer_replica::Interruption;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -63,6 +64,15 @@ pub(crate) struct RunningCommand {
     pub started: Instant,
     /// Notified by `killOp` and `killSessions`.
     pub killed: Notify,
+    pub interruption: Interruption,
+}
+
+impl RunningCommand {
+    /// Ends a read at once, and a write of documents after its present part.
+    pub fn kill(&self) {
+        self.interruption.set();
+        self.killed.notify_one();
+    }
 }
 
 #[derive(Default)]

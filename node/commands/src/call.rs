@@ -15,7 +15,9 @@ use coffer_access::manage::{self, Change};
 use coffer_access::{Resource, Right};
 use coffer_document::DocumentError;
 use coffer_proto::internal::v1::CollectionOptions;
-use coffer_replica::{Boxed, Deadline, Permit, Refusal, RetryToken, ServiceError, Serving, blocking};
+use coffer_replica::{
+    Boxed, Deadline, Interruption, Permit, Refusal, RetryToken, ServiceError, Serving, blocking,
+};
 use parking_lot::Mutex;
 
 use crate::arguments::Arguments;
@@ -96,6 +98,8 @@ pub struct Call {
     write_concern: WriteConcern,
     /// For a command that runs other commands, and for each inner command: the log index at which the first inner command began.
     began_at: OnceLock<u64>,
+    /// Set by `killOp` and `killSessions`. An inner command shares the flag of its outer command.
+    pub interruption: Interruption,
     /// Whether a write was begun.
     writes: AtomicBool,
     /// Whether one has succeeded.
@@ -200,6 +204,7 @@ impl Call {
             consistency,
             write_concern,
             began_at: OnceLock::new(),
+            interruption: Interruption::default(),
             writes,
             has_effect: AtomicBool::new(false),
             client,
@@ -242,7 +247,8 @@ impl Call {
     ///
     /// # Errors
     /// This member doesn't serve.
-    pub fn join(&self, outer: &Call) -> Result<(), ServiceError> {
+    pub fn join(&mut self, outer: &Call) -> Result<(), ServiceError> {
+        self.interruption = outer.interruption.clone();
         let published_index = self.context.serving()?.engine.databases().published_index();
         self.began_at.get_or_init(|| *outer.began_at.get_or_init(|| published_index));
         Ok(())
@@ -478,6 +484,7 @@ impl Call {
             if let Some(index) = self.began_at.get() {
                 write.depend_on(*index);
             }
+            write.end_at(self.interruption.clone());
             run(write)
         };
         let result =
@@ -492,7 +499,7 @@ impl Call {
         if self.has_effect.load(Ordering::Relaxed) { error.after_effect() } else { error }
     }
 
-    /// Whether a write was begun, which can't be interrupted.
+    /// Whether a write was begun. Its command must then wait for the write's outcome.
     pub fn has_written(&self) -> bool {
         self.writes.load(Ordering::Relaxed)
     }
@@ -560,54 +567,5 @@ fn max_time(arguments: &mut Arguments<'_>) -> Result<Option<Duration>, Refusal> 
     match u32::try_from(limit).ok().filter(|limit| i32::try_from(*limit).is_ok()) {
         Some(limit) => Ok(Some(Duration::from_millis(limit.into()))),
         None => Err(Refusal::argument(format!("{limit} value for maxTimeMS is out of range"))),
-    }
-}
-
-/// Takes the name of the collection that a command is about: the value of its first field.
-///
-/// # Errors
-/// `InvalidNamespace`.
-pub fn collection(call: &Call, arguments: &mut Arguments<'_>) -> Result<String, Refusal> {
-    let name = unchecked_collection(arguments)?;
-    if call.spec.name == "drop" {
-        write::validate_removed(&call.database, name)?;
-    } else if call.spec.has(Trait::Writes) {
-        write::validate_target(&call.database, name)?;
-    } else {
-        read::validate_names(&call.database, Some(name))?;
-    }
-    Ok(name.to_owned())
-}
-
-/// As [`collection`], for a command that also accepts names that no collection can have: cursors without a collection
-/// have them.
-///
-/// # Errors
-/// `InvalidNamespace` if it isn't a string.
-pub fn unchecked_collection<'a>(arguments: &mut Arguments<'a>) -> Result<&'a str, Refusal> {
-    match arguments.first().and_then(|field| arguments.take(field)) {
-        Some(RawBsonRef::String(name)) => Ok(name),
-        _ => Err(DocumentError::invalid_namespace("the collection name must be a string").into()),
-    }
-}
-
-/// The index that a caller wants to be used: its name or its fields.
-///
-/// # Errors
-/// `FailedToParse` for something else.
-pub fn hint(
-    arguments: &mut Arguments<'_>,
-    field: &str,
-) -> Result<Option<coffer_proto::internal::v1::IndexReference>, Refusal> {
-    let reference = |name: &str, key_pattern: Bytes| coffer_proto::internal::v1::IndexReference {
-        name: name.to_owned(),
-        key_pattern,
-    };
-    match arguments.take(field) {
-        None => Ok(None),
-        Some(RawBsonRef::String(name)) => Ok(Some(reference(name, Bytes::new()))),
-        Some(RawBsonRef::Document(keys)) if keys.is_empty() => Ok(None),
-        Some(RawBsonRef::Document(keys)) => Ok(Some(reference("", arguments.bytes_of(keys.as_bytes())))),
-        Some(_) => Err(DocumentError::failed_to_parse("Hint must be a string or an object").into()),
     }
 }

@@ -6,9 +6,10 @@ use coffer_replica::Refusal;
 use coffer_storage::FindQuery;
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection, hint};
+use crate::call::Call;
 use crate::read::{NOT_YET_KNOWN, hint as read_hint, refuse_oplog, variables};
 use crate::reply::collation_bytes;
+use crate::subjects::{collection, hint};
 
 /// Takes the collection, the filter (which is called `filter` by find alone), the hint, the variables and the collation.
 ///

@@ -6,16 +6,16 @@ use std::time::Instant;
 use bson::Document;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
-use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_stored};
 use coffer_memory::Bill;
 use coffer_proto::wire::MAX_BATCH_BYTES;
-use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
+use coffer_replica::{Boxed, Deadline, Interruption, Refusal, ServiceError};
 use metrics::{counter, histogram};
 use tokio::sync::Notify;
 
 use crate::activity::RunningCommand;
 use crate::arguments::Arguments;
+use crate::attempts;
 use crate::authorize::{authorize, own_collection, own_right};
 use crate::call::{Call, Table};
 use crate::command::{Caller, Command, Sequence};
@@ -128,6 +128,7 @@ async fn run_listed(row: &Row, call: &Call, arguments: Arguments<'_>) -> Result<
         client: call.client,
         started: Instant::now(),
         killed: Notify::new(),
+        interruption: call.interruption.clone(),
     });
     let (query, statement) = Query::of_command(call.spec, &arguments);
     let work = pin!(async { call.replicated(dispatch_in_scope(row, call, arguments).await?).await });
@@ -153,7 +154,7 @@ async fn run_listed(row: &Row, call: &Call, arguments: Arguments<'_>) -> Result<
         result = &mut work => result,
         () = listed.command.killed.notified() => match call.spec.has(Trait::Writes) || call.has_written() {
             true => work.await,
-            false => Err(Refusal::new(ErrorCode::Interrupted, "operation was interrupted").into()),
+            false => Err(Interruption::refusal().into()),
         },
     };
     listed.succeeded = result.is_ok();
@@ -185,7 +186,10 @@ async fn dispatch_in_scope(
         true => Box::pin(call.enter_scope()).await?,
         false => None,
     };
-    let result = dispatch(row, call, arguments).await;
+    let result = match attempts::token_to_store(call) {
+        Some(token) => Box::pin(attempts::run_once(call, token, dispatch(row, call, arguments))).await,
+        None => dispatch(row, call, arguments).await,
+    };
     match statement {
         Some(statement) if !result.as_ref().is_ok_and(Reply::has_write_errors) => statement.finish(result),
         _ => result,

@@ -27,6 +27,7 @@ use prost::Message as _;
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::feature::record_first_feature;
 use crate::gate::Permit;
+use crate::interruption::Interruption;
 use crate::log_clock::term_that_has_begun;
 use crate::refusal::Refusal;
 use crate::requests::refusal;
@@ -61,6 +62,8 @@ pub struct Proposer {
     pub origin: Origin,
     /// The log index of the call's first part, or of an earlier state that the call has read. See [`Request::depends_on`].
     pub depends_on: Option<u64>,
+    /// Ends the call's writes of documents.
+    pub interruption: Interruption,
 }
 
 /// Records whether a command of a call has taken effect. After that, no error of the call may claim that nothing was
@@ -119,6 +122,7 @@ impl Proposer {
             continuation,
             origin: Origin::Client,
             depends_on: None,
+            interruption: Interruption::default(),
         }
     }
 
@@ -290,6 +294,7 @@ impl Proposer {
         let features = serving.features();
         let mut commands = Vec::with_capacity(actions.len());
         for action in actions {
+            self.interruption.check(&action)?;
             let command = self.stamped(undated_command(action, features));
             // A larger entry could not be sent to the followers, so no later entry would ever be committed.
             if command.encoded_len() > MAX_COMMAND_BYTES {

@@ -128,13 +128,18 @@ impl Refusal {
         ErrorCode::is_among(self.code, &locks)
     }
 
-    /// Whether a tenant's lock or restore, a quota or a full disk has kept a write out of the log. Such a barrier can appear or
+    /// Whether a tenant's lock or restore, a quota, a full disk or `killOp` has kept a write out of the log. Such a barrier can appear or
     /// disappear between two parts of a call. It is unrelated to the barriers that order writes in a sequencer.
     pub fn is_barrier(&self) -> bool {
         self.is_lock()
             || ErrorCode::is_among(
                 self.code,
-                &[ErrorCode::TenantRestored, ErrorCode::TenantQuotaExceeded, ErrorCode::OutOfDiskSpace],
+                &[
+                    ErrorCode::TenantRestored,
+                    ErrorCode::TenantQuotaExceeded,
+                    ErrorCode::OutOfDiskSpace,
+                    ErrorCode::Interrupted,
+                ],
             )
     }
 

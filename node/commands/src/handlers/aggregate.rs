@@ -15,13 +15,14 @@ use super::change_stream;
 use super::explain::explain;
 use super::operations::expand_stage;
 use crate::arguments::{Arguments, whole};
-use crate::call::{Call, hint};
+use crate::call::Call;
 use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::output::{OutputRows, write_rows};
 use crate::query::read_collation;
 use crate::read::{NOT_YET_KNOWN, Query, hint as read_hint, refuse_oplog, validate_names, variables};
 use crate::reply::{Page, Reply};
+use crate::subjects::hint;
 use crate::transactions::check_pipeline;
 use crate::write::validate_target;
 

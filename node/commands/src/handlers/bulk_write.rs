@@ -11,11 +11,12 @@ use coffer_replica::{Refusal, ServiceError};
 
 use super::update::read_rest;
 use crate::arguments::{Arguments, check_shared, first_name, whole};
-use crate::call::{Call, hint};
+use crate::call::Call;
 use crate::cursors::{Batches, Listed};
 use crate::first_batch::First;
 use crate::query::write_collation;
 use crate::reply::{Messages, Reply, count, position};
+use crate::subjects::hint;
 use crate::timestamps::EmptyTimestamps;
 use crate::write::{Done, Outcome, Statement, run_in_databases, validate_target};
 

@@ -10,11 +10,12 @@ use coffer_proto::internal::v1::{IndexReference, ModifyCollection};
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::capped::{read_bytes, read_documents, read_images};
 use crate::collection_kinds::{authorize_view, read_bucketing, read_expiry, read_view};
 use crate::read::in_database;
 use crate::reply::Reply;
+use crate::subjects::collection;
 use crate::validation::Validation;
 
 /// Changes the options of a collection, of one of its indexes, or of a view.

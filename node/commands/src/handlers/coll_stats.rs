@@ -4,9 +4,10 @@ use bson::doc;
 use coffer_replica::{GivenUp, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::read::{applied_index, in_database};
 use crate::reply::{Reply, scale};
+use crate::subjects::collection;
 
 /// Reports how much a collection holds. As in MongoDB, one that does not exist holds nothing.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

@@ -5,9 +5,10 @@ use coffer_proto::v1::ReadConcern;
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::read::{self, in_database};
 use crate::reply::{Reply, long};
+use crate::subjects::collection;
 
 /// Compacts a collection on the member that answers, as in MongoDB. Reads and writes go on.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

@@ -8,10 +8,11 @@ use coffer_proto::internal::v1::{Cap, EvictDocuments, ModifyCollection};
 use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::capped::read_bytes;
 use crate::output::{CappedCopy, Namespace};
 use crate::reply::Reply;
+use crate::subjects::collection;
 use crate::write::validate_target;
 
 /// Caps a collection, and answers when only the newest documents that fit are left. If it is interrupted, the leader

@@ -9,13 +9,14 @@ use coffer_proto::internal::v1::{CollectionOptions, CreateCollection};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::capped::{read_cap, read_images};
 use crate::collection_kinds::{authorize_view, read_kind};
 use crate::query::{forget_icu_version, read_collation};
 use crate::read::in_database;
 use crate::reply::Reply;
 use crate::reply::collation_bytes;
+use crate::subjects::collection;
 use crate::validation::Validation;
 
 /// Creates a collection or a view, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists

@@ -11,11 +11,12 @@ use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::StorageError;
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::maintenance::Build;
 use crate::query::forget_icu_version;
 use crate::read::optional;
 use crate::reply::{Reply, count, encode};
+use crate::subjects::collection;
 use crate::write::{Write, in_collection};
 
 /// Creates indexes, all or none, and returns when they are ready. If the command times out first, the build continues;

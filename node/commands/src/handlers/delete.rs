@@ -8,9 +8,10 @@ use coffer_replica::{Refusal, ServiceError};
 
 use super::update::{errors, one_explained};
 use crate::arguments::{Arguments, as_double, check_shared};
-use crate::call::{Call, collection, hint};
+use crate::call::Call;
 use crate::query::write_collation;
 use crate::reply::{Reply, count, write_errors};
+use crate::subjects::{collection, hint};
 use crate::write::{Statement, run_batch};
 
 /// Reads the arguments: what the deletions have in common, the deletions, and whether the first error ends them.

@@ -8,9 +8,10 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::read::in_database;
 use crate::reply::{Reply, count};
+use crate::subjects::collection;
 
 /// Drops a collection with its documents and indexes. As in MongoDB since 7.0, one that does not exist is dropped already.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

@@ -9,8 +9,9 @@ use coffer_proto::internal::v1::{DropIndexes, IndexReference};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::reply::{Reply, count};
+use crate::subjects::collection;
 
 /// Drops indexes: one by its name or its fields, several by their names, or with `*` all but that of `_id`.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

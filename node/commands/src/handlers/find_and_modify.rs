@@ -14,9 +14,10 @@ use coffer_storage::{check_delete, check_update};
 
 use super::update::read_change;
 use crate::arguments::Arguments;
-use crate::call::{Call, collection, hint};
+use crate::call::Call;
 use crate::query::write_collation;
 use crate::reply::{Reply, count};
+use crate::subjects::{collection, hint};
 use crate::write::{run_delete, run_update};
 
 /// Changes or deletes one document and answers with it.

@@ -5,8 +5,9 @@ use bytes::Bytes;
 use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::reply::{Reply, count, write_errors};
+use crate::subjects::collection;
 use crate::write::{InsertBatch, run_insert};
 
 /// Inserts documents.

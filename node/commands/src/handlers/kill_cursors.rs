@@ -7,8 +7,9 @@ use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, unchecked_collection};
+use crate::call::Call;
 use crate::reply::Reply;
+use crate::subjects::unchecked_collection;
 
 /// Closes cursors, also those of which a batch is being read.
 pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

@@ -3,10 +3,11 @@
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::first_batch::First;
 use crate::read::{applied_index, in_database};
 use crate::reply::Reply;
+use crate::subjects::collection;
 
 /// Lists the indexes of a collection, those included that are being built.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

@@ -146,7 +146,7 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
     shown
 }
 
-/// `killOp`: interrupts a read. A write runs to its end.
+/// `killOp`: interrupts a read, or a write of documents.
 pub fn kill(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     if call.caller.driver.is_some() && call.database != "admin" {
         return Err(Refusal::new(
@@ -158,7 +158,7 @@ pub fn kill(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceE
     let id = arguments.integer("op")?;
     let id = i32::try_from(arguments.required("op", id)?).unwrap_or(0);
     if let Some(command) = call.context.activity.running().get(&id) {
-        command.killed.notify_one();
+        command.kill();
     }
     Reply::new(doc! { "info": "attempting to kill op" }, 0)
 }

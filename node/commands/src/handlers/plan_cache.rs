@@ -5,8 +5,9 @@ use coffer_document::{ErrorCode, Filter};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::reply::Reply;
+use crate::subjects::collection;
 
 /// Checks the command, and gives `reply`.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>, reply: Document) -> Result<Reply, ServiceError> {

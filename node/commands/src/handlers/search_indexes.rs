@@ -9,10 +9,11 @@ use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::{DEFAULT_SEARCH_INDEX, SearchIndexKind};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::first_batch::First;
 use crate::read::{applied_index, in_database};
 use crate::reply::{Reply, encode};
+use crate::subjects::collection;
 
 /// Creates indexes, all or none. One that exists with the same definition stays as it is.
 pub async fn create(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

@@ -143,7 +143,7 @@ fn kill_sessions(call: &Call, is_meant: impl Fn(&Client) -> bool) -> Result<Repl
     call.context.transactions.kill(&is_meant);
     for command in call.context.activity.running().values() {
         if command.client.session.is_some() && is_meant(&command.client) {
-            command.killed.notify_one();
+            command.kill();
         }
     }
     Reply::new(doc! {}, 0)

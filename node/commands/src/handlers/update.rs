@@ -9,9 +9,10 @@ use coffer_proto::internal::v1::UpdateDocuments;
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::{Arguments, check_shared};
-use crate::call::{Call, collection, hint};
+use crate::call::Call;
 use crate::query::write_collation;
 use crate::reply::{Reply, count, position, write_errors};
+use crate::subjects::{collection, hint};
 use crate::write::{Outcome, Statement, run_batch};
 
 /// Reads the arguments: what the updates have in common, the updates, and whether the first error ends them.

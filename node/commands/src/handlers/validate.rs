@@ -4,9 +4,10 @@ use bson::doc;
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 
 use crate::arguments::Arguments;
-use crate::call::{Call, collection};
+use crate::call::Call;
 use crate::read::{applied_index, in_database};
 use crate::reply::Reply;
+use crate::subjects::collection;
 
 /// Reads a whole collection and checks its documents and indexes. It repairs nothing: a member with corrupted data must
 /// be replaced.

@@ -13,8 +13,8 @@ use coffer_memory::{Bill, Consumer};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
 use coffer_replica::{
-    Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
-    detached, linearize, refuse_unless_leader,
+    Deadline, Interruption, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check,
+    database_is_gone, detached, linearize, refuse_unless_leader,
 };
 use coffer_storage::sequencer::Origin;
 use tokio::sync::Mutex;
@@ -93,6 +93,11 @@ impl Write {
         self.commands.depends_on.get_or_insert(index);
     }
 
+    /// Lets `interruption` refuse the parts of this write that are not yet proposed.
+    pub(crate) fn end_at(&mut self, interruption: Interruption) {
+        self.commands.interruption = interruption;
+    }
+
     /// Whether it is a statement of a transaction.
     pub fn is_in_transaction(&self) -> bool {
         self.transaction.is_some()
@@ -108,6 +113,7 @@ impl Write {
         match &self.transaction {
             None => self.commands.next_part(action).await,
             Some(open) => {
+                self.commands.interruption.check(&action)?;
                 Box::pin(open.write(&self.serving, (&mut self.commands, &self.deadline), action)).await
             }
         }

@@ -160,3 +160,34 @@ async fn commands_can_be_larger_than_the_largest_document() {
     }
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_deletion_stops_and_keeps_the_rest() {
+    const DOCUMENTS: i32 = 20_000;
+    let set = crate::tests::ReplicaSet::start_on_simulated_disks().await;
+    let address = &set.leader().await.address;
+    let mut wire = Wire::open(address).await;
+    wire.ok(
+        doc! { "insert": "rows", "documents": Vec::from_iter((0..DOCUMENTS).map(|id| doc! { "_id": id })) },
+    )
+    .await;
+
+    // The first batch of the deletion waits for the disks.
+    set.disks.values().for_each(|disk| disk.hold_syncs(""));
+    let mut deleter = Wire::open(address).await;
+    deleter.send(0, doc! { "delete": "rows", "deletes": [{ "q": {}, "limit": 0 }] }).await.unwrap();
+    let id = crate::tests::tenants::eventually(async || {
+        let found = Wire::open(address).await.ok(doc! { "currentOp": 1, "command.delete": "rows" }).await;
+        let listed = found.get_array("inprog").unwrap().first().ok_or("the deletion is not listed")?;
+        Ok::<_, &str>(listed.as_document().unwrap().get("opid").cloned())
+    })
+    .await;
+    wire.ok(doc! { "killOp": 1, "op": id, "$db": "admin" }).await;
+    set.disks.values().for_each(|disk| disk.release_syncs());
+
+    let reply = deleter.receive().await.unwrap().1;
+    let error = reply.get_array("writeErrors").map_or(&reply, |errors| errors[0].as_document().unwrap());
+    assert_eq!(error.get_i32("code").unwrap(), 11601, "{reply}");
+    assert!(wire.ok(doc! { "count": "rows" }).await.get_i32("n").unwrap() > DOCUMENTS / 2);
+    set.stop().await;
+}
