@@ -15,6 +15,7 @@
 mod abandoned;
 mod activity;
 mod arguments;
+mod attempts;
 mod authorize;
 mod call;
 mod capped;
@@ -47,6 +48,7 @@ mod shape_id;
 mod spec;
 mod stable_api;
 mod staged_users;
+mod subjects;
 mod table;
 mod tail;
 pub mod tenants;

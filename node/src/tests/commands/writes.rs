@@ -274,3 +274,28 @@ async fn an_upsert_fails_for_its_insert_only_if_nothing_matches() {
     assert_eq!(commands.ok(doc! { "count": "empty" }).await, doc! { "n": 0 });
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_resent_grant_does_not_undo_a_revocation() {
+    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let commands = Commands::of(set.leader().await);
+    let roles = async || {
+        let reply = commands.ok(doc! { "usersInfo": "ada" }).await;
+        reply.get_array("users").unwrap()[0].as_document().unwrap().get_array("roles").unwrap().len()
+    };
+    let grant = doc! { "grantRolesToUser": "ada", "roles": ["read"] };
+    // A refused command leaves its token unused.
+    assert_eq!(code(&commands.run_once(grant.clone(), token(1, 1)).await.unwrap_err()), 11);
+    commands.ok(doc! { "createUser": "ada", "pwd": "a long password", "roles": [] }).await;
+    let first = commands.run_once(grant.clone(), token(1, 1)).await.unwrap();
+    assert_eq!(roles().await, 1);
+
+    commands.ok(doc! { "revokeRolesFromUser": "ada", "roles": ["read"] }).await;
+    assert_eq!(commands.run_once(grant.clone(), token(1, 1)).await.unwrap(), first);
+    assert_eq!(roles().await, 0);
+    commands.run_once(doc! { "updateUser": "ada", "customData": {} }, token(1, 2)).await.unwrap();
+    let stale = commands.run_once(grant, token(1, 1)).await.unwrap_err();
+    assert_eq!(crate::tests::reason(&stale).0, coffer_proto::wire::reason::STALE_RETRY_TOKEN);
+    assert_eq!(roles().await, 0);
+    set.stop().await;
+}
