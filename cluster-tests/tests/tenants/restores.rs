@@ -62,7 +62,8 @@ async fn a_tenant_with_a_single_name_goes_back_and_forth_and_returns_after_its_r
         async |database| anyhow::Ok((count(&cluster, database).await?, schema(&cluster, database).await?));
 
     run(&cluster, &["tenant", "restore", "acme", "--at", &good, "--beside"]).await?;
-    assert_eq!(state("acme~restored").await?, (Ok(2), good_schema.clone()));
+    let without_ttl = good_schema.iter().map(|line| line.replace(r#", "expireAfterSeconds": 3600"#, ""));
+    assert_eq!(state("acme~restored").await?, (Ok(2), without_ttl.collect()));
     let again =
         cluster.coffer(&["tenant", "restore", "acme", "--at", &good, "--beside"]).await?.ended_with(1)?;
     assert!(again.stderr.contains("choose another suffix"), "{again:?}");

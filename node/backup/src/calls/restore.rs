@@ -24,6 +24,7 @@ use crate::extract::{ERASURE_ORDERED, Extract, Extracted};
 use crate::record::{self, RAFT_LIMIT, edit, next_id, open_chains, require_store, short};
 use crate::scratch::ScratchHost;
 use crate::staging::{ENTRY_LIMIT, PieceSender, Staging, applied_switch};
+use crate::tenant_restore::check_reaches_present;
 use crate::worker::in_background;
 
 /// How many restores the backup record keeps, including the running restore.
@@ -246,6 +247,10 @@ fn read(
     };
     let Extracted { scratch, database, tenant, collections, index, note } =
         extract.at(request.target.into())?;
+    // With a note, the state is the last one before a drop, so no later write is missing.
+    if note.is_none() {
+        check_reaches_present(&host.engine, request.target.into(), index)?;
+    }
     let tenants = host.engine.tenants();
     tenants
         .check_copy(tenant.or(tenants.of_name(&request.database)), &request.to_database)

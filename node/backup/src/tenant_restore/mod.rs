@@ -26,6 +26,7 @@ use coffer_proto::v1::restore_target::Target as Chosen;
 use coffer_proto::v1::{RestoreTarget, RestoreTenantRequest, TenantRestore};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
 
+pub(crate) use self::saved_state::check_reaches_present;
 pub use self::saved_state::{SavedState, back_up_present_state, has_backups, restorable_until_ms};
 pub(crate) use self::work::start;
 use crate::backups::{Backups, lock};

@@ -73,7 +73,8 @@ impl<'a> Attempt<'a> {
         let restore = job.restore.unwrap_or_default();
         let request = restore.request.clone().unwrap_or_default();
         let mut staging = Staging::new(backups.clone(), serving.clone(), term);
-        staging.keeps_expiry = !request.without_expiry;
+        // A copy beside the present databases is for looking at old documents, which a TTL would delete.
+        staging.keeps_expiry = !request.without_expiry && request.suffix.is_empty();
         staging.whole_tenant = Some(TenantId(job.tenant_id));
         Self {
             backups,
@@ -236,6 +237,9 @@ impl<'a> Attempt<'a> {
         let target = self.target;
         let suffix = self.request.suffix.clone();
         let past = in_background(move || PastState::read(&backups, &host, &record, target, &suffix)).await?;
+        if !self.is_in_place() {
+            super::check_reaches_present(&self.serving.engine, target, past.log_index)?;
+        }
         let names = Vec::from_iter(past.databases.iter().map(|(_, name)| name.clone()));
         self.restore.databases = names.len() as u32;
         self.restore.log_index = past.log_index;
@@ -265,7 +269,7 @@ impl<'a> Attempt<'a> {
 
     /// Ships the log, because the target may be later than the last shipment.
     async fn ship_target(&self) -> Result<()> {
-        if current_chains(self.serving)?.is_empty() {
+        if current_chains(&self.serving.engine)?.is_empty() {
             return Ok(());
         }
         self.backups.ship_for_restore(self.target).await

@@ -228,7 +228,7 @@ pub struct RestoreTenant {
     /// Keep the present databases, and restore each beside it, with this after its name [default: ~restored].
     #[arg(long, value_name = "SUFFIX", num_args = 0..=1, require_equals = true, default_missing_value = coffer_client::tenants::RESTORED_SUFFIX)]
     pub beside: Option<String>,
-    /// Leave out expireAfterSeconds, so that old documents stay until you have looked at them.
+    /// Leave out expireAfterSeconds, so that old documents stay until you have looked at them. --beside always does.
     #[arg(long)]
     pub without_expiry: bool,
     /// Return when it is ordered.

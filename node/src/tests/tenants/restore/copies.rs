@@ -153,3 +153,17 @@ async fn only_the_databases_that_a_restore_has_created_become_copies() {
     assert!(failure.contains("dropped during the restore"), "{failure}");
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_has_no_ttl_and_a_restore_in_place_keeps_its_ttl() {
+    let (set, client) = start().await;
+    let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 60 };
+    run(&client, "acme_shop", doc! { "createIndexes": "c", "indexes": [index] }).await;
+    let moment = ship_log(&client).await;
+    for (suffix, has_ttl) in [("", true), ("~old", false)] {
+        restore(&client, moment, suffix).await;
+        let indexes = run(&client, &format!("acme_shop{suffix}"), doc! { "listIndexes": "c" }).await;
+        assert_eq!(indexes.to_string().contains("expireAfterSeconds"), has_ttl, "{indexes}");
+    }
+    set.stop().await;
+}

@@ -71,3 +71,30 @@ async fn a_restored_collection_leaves_its_neighbours_and_their_cursors_alone_and
     assert_eq!(set.member(1).serving().engine.catalogs().temporary_collections(), []);
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn paused_backups_are_restored_only_to_a_named_moment() {
+    let (set, client) = start().await;
+    insert(&client, "acme_shop", vec![doc! {}]).await;
+    super::set_paused(&client, true).await;
+    insert(&client, "acme_shop", vec![doc! {}]).await;
+    let advised_index =
+        |failure: &str| failure.rsplit_once("add --at ").expect(failure).1.parse::<u64>().unwrap();
+
+    let request = StartRestoreRequest {
+        database: "acme_shop".to_owned(),
+        to_database: "acme_copy".to_owned(),
+        ..StartRestoreRequest::default()
+    };
+    let refused = database_outcome(&client, client.backups().start_restore(request).await.unwrap().id).await;
+    let id = order_database(&client, advised_index(&refused.failure), "acme_shop", "acme_copy").await;
+    assert_eq!(database_outcome(&client, id).await.documents, 1);
+
+    let request = coffer_proto::message!(coffer_proto::v1::RestoreTenantRequest {
+        name: "acme".to_owned(),
+        suffix: "~old".to_owned()
+    });
+    let refused = super::outcome(&client, client.tenants().restore(request).await.unwrap().id).await;
+    assert_eq!(super::restore(&client, advised_index(&refused.failure), "~old").await.documents, 1);
+    set.stop().await;
+}
