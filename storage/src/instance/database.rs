@@ -26,8 +26,9 @@ use rocksdb::{DB, ErrorKind, FlushOptions, IteratorMode, ReadOptions, WriteBatch
 use super::ScanHelpers;
 use super::{
     APPLY_STALLS, Catalog, Changes, Damage, DamageRecord, DeadKeys, HeldKey, Key, OpenDb, Opener, Pinned,
-    RemainsCell, TenantHalf, gaps::Gaps, live::end_manual_compactions, opener::instance_name,
-    record_cache::CachedRecords, tables::count_tables, tuning, usage::Usage, write_pressure::WritePressure,
+    RemainsCell, TenantHalf, gaps::Gaps, live::end_manual_compactions, live::size_in_files,
+    opener::instance_name, record_cache::CachedRecords, tables::count_tables, tuning,
+    unflushed_sizes::UnflushedSizes, usage::Usage, write_pressure::WritePressure,
 };
 use crate::Thresholds;
 use crate::{
@@ -55,6 +56,8 @@ pub struct DatabaseInstance {
     usage: Usage,
     gaps: Gaps,
     dead_keys: DeadKeys,
+    /// Counted only in the database of a tenant.
+    unflushed_sizes: UnflushedSizes,
     pressure: WritePressure,
     records: CachedRecords,
     scan_helpers: Arc<ScanHelpers>,
@@ -110,6 +113,7 @@ impl DatabaseInstance {
             usage: Usage::default(),
             gaps: Gaps::default(),
             dead_keys: DeadKeys::new(id, opener.slowed.clone()),
+            unflushed_sizes: UnflushedSizes::default(),
             pressure: WritePressure::default(),
             records: CachedRecords::new(&opener.caches.records),
             scan_helpers: opener.scan_helpers.clone(),
@@ -235,6 +239,23 @@ impl DatabaseInstance {
     /// Bytes of its live files.
     pub fn size_on_disk(&self) -> u64 {
         self.db.property_int_value(rocksdb::properties::LIVE_SST_FILES_SIZE).ok().flatten().unwrap_or(0)
+    }
+
+    /// The bytes that the keys with these `prefixes` take in a tenant's database: compressed in its files, and uncompressed in its memtables.
+    /// Each prefix is that of a collection, of an index, or of a kind of keys without ids.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn stored_bytes(&self, prefixes: impl IntoIterator<Item = Vec<u8>>) -> Result<u64, StorageError> {
+        self.unflushed_sizes.shrink_to(|| self.memory());
+        let bytes_of = |prefix: Vec<u8>| {
+            // The memtables come first, so that a concurrent flush hides no bytes.
+            let unflushed = self.unflushed_sizes.of(&prefix);
+            let in_files = size_in_files(self.db(), &prefix, &Key::after_prefix(&prefix));
+            Ok(unflushed
+                + in_files.map_err(|error| StorageError::io(format!("measure {}", self.name), error))?)
+        };
+        prefixes.into_iter().map(bytes_of).sum()
     }
 
     /// The number of tables of a tenant's database, for its note. `None` for any other database, which a member can always open. Blocks.
@@ -408,6 +429,9 @@ impl DatabaseInstance {
             batch
         })?;
         self.dead_keys.note_deletions(changes.deletions() as u64);
+        if self.tenant_key().is_some() {
+            self.unflushed_sizes.add(changes);
+        }
         let mut catalog = self.written().catalog.clone();
         for id in changes.catalog_changes() {
             Arc::make_mut(&mut catalog).refresh(self, id)?;
@@ -473,6 +497,7 @@ impl DatabaseInstance {
             options.set_wait(true);
             self.db.flush_opt(&options).map_err(|e| self.engine(e))?;
             self.flushed_end.fetch_max(through, Ordering::AcqRel);
+            self.unflushed_sizes.shrink_to(|| self.memory());
             if self.size_on_disk() >= tuning::MIN_REWRITTEN_BYTES
                 && !self.rewrites_old_tables.swap(true, Ordering::AcqRel)
             {

@@ -51,6 +51,18 @@ pub fn end_manual_compactions(db: &DB) {
 /// # Errors
 /// RocksDB's.
 pub fn approximate_size(db: &DB, lower: &[u8], upper: &[u8]) -> io::Result<u64> {
+    size_of_range(db, lower, upper, true)
+}
+
+/// The size of the keys from `lower` to `upper` in files, to the nearest block.
+///
+/// # Errors
+/// RocksDB can't read the index of a file.
+pub fn size_in_files(db: &DB, lower: &[u8], upper: &[u8]) -> io::Result<u64> {
+    size_of_range(db, lower, upper, false)
+}
+
+fn size_of_range(db: &DB, lower: &[u8], upper: &[u8], includes_memtables: bool) -> io::Result<u64> {
     let lower_pointer = lower.as_ptr().cast::<c_char>();
     let lower_length = lower.len();
     let upper_pointer = upper.as_ptr().cast::<c_char>();
@@ -61,7 +73,7 @@ pub fn approximate_size(db: &DB, lower: &[u8], upper: &[u8]) -> io::Result<u64> 
     // space for one number and `error` for one pointer; the options are destroyed once, after their last use.
     unsafe {
         let options = ffi::rocksdb_size_approximation_options_create();
-        ffi::rocksdb_size_approximation_options_set_include_memtables(options, 1);
+        ffi::rocksdb_size_approximation_options_set_include_memtables(options, includes_memtables.into());
         ffi::rocksdb_approximate_sizes_with_options(
             db.as_raw_ptr(),
             options,

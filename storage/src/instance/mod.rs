@@ -27,6 +27,7 @@ mod shared_files;
 pub mod tables;
 mod tenant_key;
 mod tuning;
+mod unflushed_sizes;
 mod usage;
 mod write_pressure;
 

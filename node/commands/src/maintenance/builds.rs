@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{BuildIndex, CommandResult};
 use coffer_replica::Serving;
 use coffer_replica::jobs::{Job, JobError, Jobs, Next, Step};
 use coffer_replica::{
@@ -21,7 +22,10 @@ use crate::index_builds::IndexBuilds;
 /// The documents and bytes of a step while nobody else writes. A write that comes meanwhile waits some tens of milliseconds.
 const LONG_STEP: (u32, u64) = (8000, 8 << 20);
 
-/// How long nobody else must have written for that.
+/// The bytes of a step while the tenant is near its quota.
+const SHORT_STEP_BYTES: u64 = 256 << 10;
+
+/// How long nobody else must have written before a step is long.
 const QUIET: Duration = Duration::from_millis(50);
 
 /// Starts the leader's job that continues index builds.
@@ -66,8 +70,7 @@ impl Builder {
         if series.is_alone {
             (stretch.max_documents, stretch.max_bytes) = LONG_STEP;
         }
-        let proposed = propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await;
-        let result = proposed.map_err(|error| JobError::from(error).then(idle))?;
+        let result = propose_within_quota(serving, stretch).await.map_err(|error| error.then(idle))?;
         if std::mem::replace(&mut series.last_index, result.applied_index) + 1 != result.applied_index {
             series.others_wrote = Some(Instant::now());
         }
@@ -79,6 +82,30 @@ impl Builder {
         self.series = Some(series);
         Ok(Next::Now)
     }
+}
+
+/// Proposes the step `stretch`. If the tenant's quota has no room for that step, nor for a short step after a flush, ends the build with
+/// the quota's error instead.
+async fn propose_within_quota(serving: &Serving, stretch: BuildIndex) -> Result<CommandResult, JobError> {
+    let propose =
+        async |stretch| match propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
+            Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::TenantQuotaExceeded => {
+                Ok(Err(refusal))
+            }
+            proposed => proposed.map(Ok),
+        };
+    if let Ok(result) = propose(stretch.clone()).await? {
+        return Ok(result);
+    }
+    let database = DatabaseId(stretch.database_id);
+    with_engine(serving, move |engine| engine.tenants().flush_for_quota(database)).await?;
+    let short = BuildIndex { max_documents: 0, max_bytes: SHORT_STEP_BYTES, ..stretch };
+    let refusal = match propose(short.clone()).await? {
+        Ok(result) => return Ok(result),
+        Err(refusal) => refusal,
+    };
+    let failure = BuildIndex { failure: Some(refusal.message), ..short };
+    Ok(propose_system(serving, Action::BuildIndex(failure), ENTRY_LIMIT).await?)
 }
 
 /// A build that a client waits for.

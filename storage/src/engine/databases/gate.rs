@@ -132,7 +132,7 @@ impl Gate<'_> {
     /// # Errors
     /// `DiskFull` with the code `TenantQuotaExceeded`; the tenants' records can't be read.
     pub fn check_room_for_database(self, name: &str) -> Result<(), StorageError> {
-        quota::check_quota(self.0, name, 0)
+        quota::check_quota(self.0, name, quota::Growth::Write(0))
     }
 
     /// Refuses requests as if `record` were published, until the result is dropped. The caller holds the result until Raft has

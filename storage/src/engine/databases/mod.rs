@@ -58,7 +58,10 @@ pub use self::{
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
-    quota::{check_quota, databases_with_excess_events, event_allowance, note_growth, tenant_bytes},
+    quota::{
+        Growth, check_quota, databases_with_excess_events, event_allowance, flush_for_quota, note_growth,
+        tenant_bytes,
+    },
     signals::{Signals, TenantQueue},
     slot::{DatabaseSlot, KeptClosed, LatePin},
     snapshot::ReadSnapshot,

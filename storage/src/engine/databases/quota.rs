@@ -3,6 +3,7 @@
 //! | what a tenant stores | how its quota limits that |
 //! | --- | --- |
 //! | documents, indexes and definitions, also in the temporary collections of `$out` | writes that add data are refused at the quota |
+//! | the entries of an index that is being built | a step that doesn't fit is refused, and the build then fails |
 //! | events of change streams | the oldest are trimmed to the room that is left; writes are refused at twice the quota |
 //! | copies that a restore has made beside the databases | they count only for writes to a copy |
 //!
@@ -22,7 +23,7 @@ use crate::{
         state::State,
     },
     error::StorageError,
-    instance::{DatabaseInstance, Key, live::approximate_size, rewrite::compact},
+    instance::{DatabaseInstance, Key, rewrite::compact},
 };
 
 /// How long a measurement of a tenant's size is reused, unless the writes since then may have filled the quota.
@@ -103,11 +104,7 @@ fn size_of_database(databases: &Databases, slot: &DatabaseSlot) -> Size {
 }
 
 fn size_of_state(state: &State) -> Result<Size, StorageError> {
-    let mut in_files = 0;
-    for prefix in [Key::EVENTS, Key::ORIGINALS] {
-        in_files += approximate_size(state.instance.db(), prefix, &Key::after_prefix(prefix))
-            .map_err(|error| StorageError::io(format!("measure {}", state.instance.name()), error))?;
-    }
+    let in_files = state.instance.stored_bytes([Key::EVENTS.to_vec(), Key::ORIGINALS.to_vec()])?;
     // Both numbers can be too high. The files keep trimmed events until a compaction, and the event log counts documents that
     // its events share with a collection.
     let log = EventLog::of(state)?;
@@ -135,12 +132,25 @@ fn measure(databases: &Databases, tenant: &TenantRecord) -> Measurement {
     measurement
 }
 
-/// Checks that the quota of the tenant that has the database `name` allows a write that adds data, and notes that this write
-/// has `bytes`. The database need not exist. A database that belongs to no tenant, or awaits its conversion, always passes.
+/// The size of a write that adds data.
+#[derive(Clone, Copy)]
+pub enum Growth {
+    /// A write of so many bytes, which passes as long as the quota has any room.
+    Write(usize),
+    /// A step of an index build, which must fit into the quota. A step can be many times larger than the request that has caused it.
+    Build(usize),
+}
+
+/// Checks that the quota of the tenant that has the database `name` allows a write that adds data, and notes the write's
+/// `growth`. The database need not exist. A database that belongs to no tenant, or awaits its conversion, always passes.
 ///
 /// # Errors
 /// `DiskFull` with the code `TenantQuotaExceeded` if the tenant has reached its quota; the tenant's record can't be read.
-pub fn check_quota(databases: &Databases, name: &str, bytes: usize) -> Result<(), StorageError> {
+pub fn check_quota(databases: &Databases, name: &str, growth: Growth) -> Result<(), StorageError> {
+    let (bytes, needed_bytes) = match growth {
+        Growth::Write(bytes) => (bytes as u64, 0),
+        Growth::Build(bytes) => (bytes as u64, bytes as u64),
+    };
     let tenants = databases.gate().tenants()?;
     let Some(tenant) = tenants.owner(name).filter(|tenant| tenant.quota_bytes > 0 && !tenant.is_removed)
     else {
@@ -155,24 +165,40 @@ pub fn check_quota(databases: &Databases, name: &str, bytes: usize) -> Result<()
     let key_state = databases.key_state(TenantId(tenant.id));
     let is_conclusive = |known: &Measurement| {
         known.taken.elapsed() < MEASUREMENT_MAX_AGE
-            && known.is_full(quota, is_copy, 0) == known.is_full(quota, is_copy, known.written_bytes)
+            && known.is_full(quota, is_copy, needed_bytes)
+                == known.is_full(quota, is_copy, needed_bytes + known.written_bytes)
     };
     let known = key_state.measurement.lock().filter(is_conclusive);
     let measurement = known.unwrap_or_else(|| measure(databases, tenant));
-    let is_full = measurement.is_full(quota, is_copy, 0);
+    let is_full = measurement.is_full(quota, is_copy, needed_bytes);
     if let Some(last) = key_state.measurement.lock().as_mut() {
         last.has_refused |= is_full;
-        last.written_bytes += if is_full { 0 } else { bytes as u64 };
+        last.written_bytes += if is_full { 0 } else { bytes };
     }
     if !is_full {
         return Ok(());
     }
+    let problem =
+        if measurement.is_full(quota, is_copy, 0) { "has reached" } else { "has no room for the index in" };
     let message = format!(
-        "the tenant {} has reached its storage quota of {quota} bytes: delete documents or drop collections, or ask the operator \
+        "the tenant {} {problem} its storage quota of {quota} bytes: delete documents or drop collections, or ask the operator \
          to raise the quota",
         tenant.name
     );
     Err(StorageError::DiskFull(DocumentError::new(ErrorCode::TenantQuotaExceeded, message)))
+}
+
+/// Compresses the unflushed writes of a tenant's `database` into its files, and has the next write measure the tenant again. Blocks.
+///
+/// # Errors
+/// The disk fails.
+pub fn flush_for_quota(databases: &Databases, database: DatabaseId) -> Result<(), StorageError> {
+    let Ok(slot) = databases.map().get(database) else { return Ok(()) };
+    if let Some(lock) = slot.lock().filter(|_| databases.has_room_for_flush()) {
+        databases.flush(&slot)?;
+        *lock.key_state.measurement.lock() = None;
+    }
+    Ok(())
 }
 
 /// Notes a write to `database` that no quota refuses, such as a delete, whose events need room nevertheless.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use coffer_document::{Direction, Source};
+use coffer_document::{Direction, DocumentError, ErrorCode, Source};
 use coffer_proto::internal::v1::{
     BuildIndex, CollectionRecord, CommandResult, EventKind, IndexBuild, IndexRecord, IndexesResult,
 };
@@ -15,7 +15,7 @@ use super::{
     index_changes::IndexChanges,
     rebuild::note_failed_rebuild,
     refusal::{command_error, separate},
-    search_build::{StepLimits, build_step},
+    search_build::{StepLimits, build_step, fail_build},
 };
 use crate::{
     engine::state::{CollectionReader, as_it_is},
@@ -37,17 +37,29 @@ pub fn build_index(
 ) -> Result<CommandResult, StorageError> {
     let collection = CollectionId(action.collection_id);
     let catalog = evaluation.state.catalog().collection(collection);
+    // The next build may be another one than the build that the quota has refused, but a rebuild never fails for the quota.
+    let failure = action.failure.as_ref().filter(|_| !catalog.is_rebuilding());
+    let failure = failure.map(|message| DocumentError::new(ErrorCode::TenantQuotaExceeded, message.clone()));
     let Some(build) = catalog.oldest_build() else {
         // Clients wait for ordinary indexes, so search indexes come last.
         if let Some(index) = catalog.search_indexes.iter().find(|index| index.is_building()) {
-            build_step(evaluation, &record_of(evaluation, collection)?, index, limits_of(action))?;
+            match failure {
+                Some(error) => fail_build(evaluation, collection, index, error),
+                None => {
+                    build_step(evaluation, &record_of(evaluation, collection)?, index, limits_of(action))?
+                }
+            }
         }
         return Ok(CommandResult::default());
     };
     let indexes: Vec<Arc<Index>> =
         catalog.indexes.iter().filter(|index| is_of(index, build)).cloned().collect();
     let mut result = CommandResult::default();
-    let is_done = match separate(enter_stretch(evaluation, action, build, &indexes))? {
+    let step = match failure {
+        Some(error) => Err(error),
+        None => separate(enter_stretch(evaluation, action, build, &indexes))?,
+    };
+    let is_done = match step {
         Ok(is_done) => is_done,
         Err(error) => {
             evaluation.revert();

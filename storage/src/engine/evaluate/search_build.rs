@@ -2,7 +2,7 @@
 //!
 //! Writes maintain the index only for the documents that the build has passed. Its counters would otherwise have a document twice.
 
-use coffer_document::{Direction, Source};
+use coffer_document::{Direction, DocumentError, Source};
 use coffer_proto::internal::v1::{CollectionRecord, IndexBuild, SearchIndexRecord};
 use coffer_search::{DocumentChange, IndexKind};
 use prost::Message;
@@ -44,20 +44,31 @@ pub fn build_step(
     let id = CollectionId(collection.id);
     let record = match separate(add_documents(evaluation, collection, index, limits))? {
         Ok(build) => SearchIndexRecord { build, ..index.record.clone() },
-        // Nobody waits for a build, so its error stays in the list of indexes.
         Err(error) => {
-            evaluation.remove_search_index(id, index.id);
-            SearchIndexRecord { build: None, failure: error.message, ..index.record.clone() }
+            fail_build(evaluation, id, index, error);
+            return Ok(());
         }
     };
     evaluation.changes.put(Key::search_index(id, index.id), record.encode_to_vec());
-    if record.build.is_none() && record.failure.is_empty() {
+    if record.build.is_none() {
         let catalog = evaluation.state.catalog().collection(id);
         for replaced in catalog.search_versions(&index.given.name).filter(|version| version.id != index.id) {
             evaluation.remove_search_index(id, replaced.id);
         }
     }
     Ok(())
+}
+
+/// Deletes the entries of `index`. Nobody waits for the build of a search index, so the `error` stays in the list of indexes.
+pub fn fail_build(
+    evaluation: &mut Evaluation<'_>,
+    collection: CollectionId,
+    index: &SearchIndex,
+    error: DocumentError,
+) {
+    evaluation.remove_search_index(collection, index.id);
+    let record = SearchIndexRecord { build: None, failure: error.message, ..index.record.clone() };
+    evaluation.changes.put(Key::search_index(collection, index.id), record.encode_to_vec());
 }
 
 /// Returns how far the build is afterwards; `None` if it is complete.

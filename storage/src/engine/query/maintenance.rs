@@ -63,8 +63,14 @@ impl Catalogs {
         // A closed database has nothing to build.
         let mut stretches = self.search(Work::Builds, |instance| {
             let catalog = instance.catalog();
-            let (id, _) = catalog.iter().find(|(_, collection)| collection.is_building())?;
-            Some(BuildIndex { database_id: instance.id().0, collection_id: id.0, ..BuildIndex::default() })
+            let (id, collection) = catalog.iter().find(|(_, collection)| collection.is_building())?;
+            let counts_toward_quota = instance.tenant_key().is_some() && !collection.is_rebuilding();
+            Some(BuildIndex {
+                database_id: instance.id().0,
+                collection_id: id.0,
+                counts_toward_quota,
+                ..BuildIndex::default()
+            })
         });
         stretches.next()
     }

@@ -12,7 +12,7 @@ use prost::Message;
 use crate::{
     engine::state::State,
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Key, live::approximate_size, parse_view},
+    instance::{CollectionId, DatabaseInstance, Key, parse_view},
 };
 
 /// Before the name of a time series: an unlisted collection with the buckets that a dump has brought, which the dump's
@@ -89,22 +89,19 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
 /// The disk fails.
 pub fn stored_bytes(state: &State) -> Result<u64, StorageError> {
     let mut bytes = 0;
+    let mut prefixes = Vec::new();
     for record in state.collections()?.iter().filter(|record| !is_staged(&record.name)) {
         let id = CollectionId(record.id);
         let catalog = state.catalog().collection(id);
-        // Definitions are measured exactly, because RocksDB's estimate is far off for a few large values.
         let indexes = catalog.indexes.iter().map(|index| index.record.encoded_len());
         let search_indexes = catalog.search_indexes.iter().map(|index| index.record.encoded_len());
         let definitions = record.encoded_len()
             + catalog.options.encoded_len()
             + indexes.chain(search_indexes).sum::<usize>();
         bytes += definitions as u64;
-        for prefix in catalog.entry_prefixes().chain([Key::documents(id), Key::sequence(id, &[])]) {
-            bytes += approximate_size(state.instance.db(), &prefix, &Key::after_prefix(&prefix))
-                .map_err(|error| StorageError::io(format!("measure {}", state.instance.name()), error))?;
-        }
+        prefixes.extend(catalog.entry_prefixes().chain([Key::documents(id), Key::sequence(id, &[])]));
     }
-    Ok(bytes)
+    Ok(bytes + state.instance.stored_bytes(prefixes)?)
 }
 
 /// Whether users see a collection, and its events.

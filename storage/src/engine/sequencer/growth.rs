@@ -7,7 +7,7 @@ use prost::Message;
 use super::Origin;
 use crate::{
     engine::{
-        databases::{Databases, check_quota, note_growth},
+        databases::{Databases, Growth, check_quota, note_growth},
         state::Changes,
     },
     error::StorageError,
@@ -27,29 +27,35 @@ pub fn check_command(
     (command, changes): (&Command, &Changes),
     origin: Origin,
 ) -> Result<(), StorageError> {
-    let check_growth = || check_growth(databases, database, changes, origin);
+    let bytes = changes.size_in_bytes();
+    let check_growth = |growth| check_growth(databases, database, growth, origin);
     match &command.action {
-        Some(Action::Insert(_) | Action::Update(_)) => check_growth(),
+        Some(Action::Insert(_) | Action::Update(_)) => check_growth(Growth::Write(bytes)),
         // Applications ensure their collections and indexes when they start, and must be able to start in order to delete.
         Some(Action::CreateCollection(_) | Action::CreateIndexes(_))
             if takes_ids(changes) || !changes.catalog_changes().is_empty() =>
         {
-            check_growth()
+            check_growth(Growth::Build(bytes))
         }
         Some(Action::ModifyCollection(action)) => {
             // Only validators and the pipelines of views can be large. Other options, such as an expiry, can free room.
             let has_validator =
                 action.validator.as_ref().is_some_and(|validator| validator.len() > EMPTY_DOCUMENT_BYTES);
             if (has_validator || action.view_pipeline.is_some()) && !changes.catalog_changes().is_empty() {
-                return check_quota_of(databases, database, changes, origin);
+                return check_quota_of(databases, database, Growth::Write(bytes), origin);
             }
             note_growth(databases, database, action.encoded_len());
             Ok(())
         }
         Some(Action::ChangeSearchIndexes(action)) if action.change() != SearchIndexChange::Drop => {
-            check_growth()
+            check_growth(Growth::Build(bytes))
         }
-        // A build that has begun within the quota is completed.
+        // A step that ends a build with a failure only deletes.
+        Some(Action::BuildIndex(action)) if action.failure.is_some() => Ok(()),
+        // The leader proposes the steps, but a client has asked for the index.
+        Some(Action::BuildIndex(action)) if action.counts_toward_quota => {
+            self::check_growth(databases, database, Growth::Build(bytes), Origin::Client)
+        }
         Some(Action::BuildIndex(_)) => databases.space().check_growth().map_err(StorageError::DiskFull),
         Some(Action::Delete(_) | Action::Evict(_)) => check_delete(databases, database, changes),
         _ => Ok(()),
@@ -66,7 +72,7 @@ pub fn check_commit(
     changes: &Changes,
 ) -> Result<(), StorageError> {
     match takes_ids(changes) || changes.with_prefix(Key::DOCUMENTS).any(|(_, value)| value.is_some()) {
-        true => check_growth(databases, database, changes, Origin::Client),
+        true => check_growth(databases, database, Growth::Write(changes.size_in_bytes()), Origin::Client),
         false => check_delete(databases, database, changes),
     }
 }
@@ -79,22 +85,22 @@ fn takes_ids(changes: &Changes) -> bool {
 fn check_growth(
     databases: &Databases,
     database: DatabaseId,
-    changes: &Changes,
+    growth: Growth,
     origin: Origin,
 ) -> Result<(), StorageError> {
     databases.space().check_growth().map_err(StorageError::DiskFull)?;
-    check_quota_of(databases, database, changes, origin)
+    check_quota_of(databases, database, growth, origin)
 }
 
 fn check_quota_of(
     databases: &Databases,
     database: DatabaseId,
-    changes: &Changes,
+    growth: Growth,
     origin: Origin,
 ) -> Result<(), StorageError> {
     let is_limited = origin == Origin::Client && databases.tenant_of(database).is_some();
     match is_limited.then(|| databases.name(database)).flatten() {
-        Some(name) => check_quota(databases, &name, changes.size_in_bytes()),
+        Some(name) => check_quota(databases, &name, growth),
         None => Ok(()),
     }
 }

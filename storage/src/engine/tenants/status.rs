@@ -6,7 +6,10 @@ use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::v1::TenantState;
 
 use super::Tenants;
-use crate::engine::databases::tenant_bytes;
+use crate::{
+    engine::databases::{flush_for_quota, tenant_bytes},
+    error::StorageError,
+};
 
 /// A tenant on this member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -92,6 +95,14 @@ impl Tenants {
     /// About how many bytes a tenant's documents, indexes and events take on this member. Opens no database.
     pub fn stored_bytes(&self, tenant: TenantId) -> u64 {
         tenant_bytes(&self.databases, tenant)
+    }
+
+    /// Makes room in a tenant's quota by flushing `database`, whose unflushed writes count uncompressed. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn flush_for_quota(&self, database: DatabaseId) -> Result<(), StorageError> {
+        flush_for_quota(&self.databases, database)
     }
 
     /// The databases of a tenant that were no tenant's at first.

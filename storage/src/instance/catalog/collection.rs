@@ -144,6 +144,18 @@ impl CollectionCatalog {
         self.latest_search_indexes().find(|index| index.is_ready() && index.definition.is_outdated_by(format))
     }
 
+    /// Whether the build that is continued next replaces an index for a new release. No client has asked for such a build.
+    pub fn is_rebuilding(&self) -> bool {
+        if let Some(build) = self.oldest_build() {
+            return build.replaces != 0;
+        }
+        // A rebuild of a search index keeps the number of its version.
+        self.search_indexes.iter().find(|index| index.is_building()).is_some_and(|new| {
+            self.search_versions(&new.given.name)
+                .any(|old| old.id != new.id && old.record.version == new.record.version)
+        })
+    }
+
     /// The prefixes of the entries of its indexes of both kinds.
     pub fn entry_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
         let search = self.search_indexes.iter().map(|index| Key::search_entries(index.id));

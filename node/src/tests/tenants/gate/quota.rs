@@ -1,7 +1,9 @@
 //! The ways in which a tenant could store more than its quota.
 
-use bson::{Document, doc};
+use bson::spec::BinarySubtype;
+use bson::{Binary, Document, doc};
 use coffer_proto::v1::InsertRequest;
+use rand::RngExt;
 
 use super::{OVER_QUOTA, Tenancy, begin, code_of, commit};
 use crate::tests::commands::code;
@@ -177,5 +179,83 @@ async fn deletes_follow_a_refused_insert_unless_the_batch_can_be_retried() {
     bulk.extend(doc! { "lsid": session(1), "txnNumber": 1_i64 });
     assert_eq!(code_of(&tenancy.wire.run(bulk).await), OVER_QUOTA);
     assert_eq!(count(&tenancy.client, "acme_shop").await.unwrap(), 97);
+    tenancy.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn documents_of_any_size_exceed_the_quota_by_at_most_one_write() {
+    let mut random = coffer_testkit::seeded();
+    for (bytes, in_batch, quota) in
+        [(100, 200, MIB), (10_000, 1, MIB), (500_000, 1, 10 * MIB), (8 << 20, 1, 10 * MIB)]
+    {
+        let mut tenancy = Tenancy::start().await;
+        insert(&tenancy.client, "acme_shop", vec![doc! {}]).await;
+        // Small entries of indexes lower the average size of a memtable's entries.
+        for field in ["a", "b", "c"] {
+            tenancy.wire.ok(create_index("c", field)).await;
+        }
+        tenancy.set_quota("acme", quota).await;
+        let mut acknowledged = 0;
+        let mut noise = || {
+            let mut noise = vec![0_u8; bytes];
+            random.fill(&mut noise[..]);
+            doc! { "noise": Binary { subtype: BinarySubtype::Generic, bytes: noise } }
+        };
+        loop {
+            let documents = Vec::from_iter((0..in_batch).map(|_| noise()));
+            let reply =
+                tenancy.wire.run(doc! { "insert": "c", "documents": documents, "$db": "acme_shop" }).await;
+            acknowledged += u64::try_from(reply.get_i32("n").unwrap()).unwrap() * bytes as u64;
+            assert!(
+                acknowledged <= quota + (in_batch * bytes) as u64,
+                "{acknowledged} bytes in documents of {bytes}"
+            );
+            if code_of(&reply) == OVER_QUOTA {
+                break;
+            }
+        }
+        assert!(acknowledged > quota / 4, "only {acknowledged} bytes in documents of {bytes}");
+        assert!(tenancy.stored_bytes("acme").await >= acknowledged);
+        tenancy.set.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_build_of_an_index_fails_at_the_quota() {
+    let mut random = coffer_testkit::seeded();
+    let mut tenancy = Tenancy::start().await;
+    let mut word = || String::from_iter((0..100).map(|_| random.random_range('a'..='z')));
+    insert(&tenancy.client, "acme_shop", Vec::from_iter((0..10_000).map(|_| doc! { "word": word() }))).await;
+    let flushed_bytes = async |tenancy: &Tenancy| {
+        let engine = tenancy.member().serving().engine.clone();
+        engine.tenants().flush_for_quota(engine.databases().id("acme_shop").unwrap()).unwrap();
+        tenancy.stored_bytes("acme").await
+    };
+    let quota = flushed_bytes(&tenancy).await + MIB / 2;
+    tenancy.set_quota("acme", quota).await;
+
+    let keys =
+        [doc! { "word": 1 }, doc! { "word": -1 }, doc! { "word": 1, "a": 1 }, doc! { "word": 1, "b": 1 }];
+    let indexes = Vec::from_iter(keys.iter().map(|key| doc! { "key": key, "name": key.to_string() }));
+    let refused =
+        tenancy.wire.run(doc! { "createIndexes": "c", "indexes": indexes, "$db": "acme_shop" }).await;
+    assert_eq!(code_of(&refused), OVER_QUOTA, "{refused}");
+    assert!(flushed_bytes(&tenancy).await <= quota);
+
+    let grams = doc! { "name": "grams", "tokenizer": { "type": "nGram", "minGram": 4, "maxGram": 6 } };
+    let definition = doc! { "analyzer": "grams", "analyzers": [grams], "mappings": { "dynamic": true } };
+    let create =
+        doc! { "createSearchIndexes": "c", "indexes": [{ "definition": definition }], "$db": "acme_shop" };
+    // The command itself makes the first step of the build, which may already be too large.
+    if code_of(&tenancy.wire.run(create).await) != OVER_QUOTA {
+        let shop = tenancy.client.database("acme_shop");
+        eventually(async || {
+            let listed = shop.run_command(&doc! { "listSearchIndexes": "c" }).await.unwrap().to_string();
+            if listed.contains("FAILED") && listed.contains("storage quota") { Ok(()) } else { Err(listed) }
+        })
+        .await;
+    }
+    assert!(flushed_bytes(&tenancy).await <= quota);
+    insert(&tenancy.client, "acme_shop", vec![doc! {}]).await;
     tenancy.set.stop().await;
 }
