@@ -198,6 +198,8 @@ soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for 
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
 	$(CARGO) test $(TESTS) --test processes -- --ignored planted_bugs::
 	$(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 kill_switch::
+	COFFER_RANDOM_SEEDS=1 $(CARGO) test $(TESTS) --test processes -- --include-ignored --nocapture --test-threads 1 \
+		chaos_seeds:: backups::moments::random_moments backups::transactions::no_moment
 	COFFER_TEST_MODEL_MINUTES="$(MINUTES)" $(CARGO) test $(TESTS) --lib -- --ignored --nocapture tenants::model::random_lives
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 	bin/chaos/coffer-chaos run --tenants --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)/tenants" $(if $(SEED),--seed "$(SEED)")

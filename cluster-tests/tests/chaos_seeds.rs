@@ -84,6 +84,7 @@ async fn three_members_four_faults_at_once() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes on two cores: `make soak` runs it"]
 async fn five_members_three_faults_at_once() -> anyhow::Result<()> {
     holds(13, 5, 3).await
 }

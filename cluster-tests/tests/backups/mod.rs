@@ -22,6 +22,11 @@ use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 
 const SOON: Duration = Duration::from_secs(60);
 
+/// How many random moments a test restores. Each restore starts a new member, so only runs with random seeds, as in `make soak`, take many.
+fn restored_moments() -> usize {
+    if std::env::var_os(coffer_testkit::seeds::RANDOM_VARIABLE).is_some() { 50 } else { 10 }
+}
+
 fn builder(name: &str) -> ClusterBuilder {
     ClusterBuilder::new(name).settings(|settings| _ = settings.text("backup.ship_interval", "200ms"))
 }

@@ -74,7 +74,7 @@ async fn random_moments_are_restored_exactly_while_leaders_workers_and_the_store
     });
     let mut other = other.prepare().await?;
     assert_eq!(live.len(), MOMENTS);
-    for (index, hashes) in live {
+    for (index, hashes) in live.into_iter().rev().step_by(MOMENTS / super::restored_moments()) {
         other.restore(&["--from", &store, "--at", &index.to_string()]).await?;
         assert_eq!(other.member(1).state_hash("load", index).await?.collections, hashes, "at {index}");
     }

@@ -15,7 +15,6 @@ use super::{back_up, builder, finish, run};
 
 const BANKS: [&str; 2] = ["north", "south"];
 const MARKER: &str = "canary-of-a-transfer";
-const MOMENTS: usize = 50;
 const CLIENTS: i64 = 4;
 const TRANSFERS: i64 = 25;
 
@@ -78,7 +77,8 @@ async fn no_moment_shows_half_a_transfer_and_shredding_one_bank_leaves_the_other
 
     let mut rng = seeds::seeded();
     let mut totals = BTreeSet::new();
-    for _ in 0..MOMENTS {
+    let moments = super::restored_moments();
+    for _ in 0..moments {
         let index = rng.random_range(first..=last);
         cluster.restore(&["--from", &whole, "--at", &index.to_string()]).await?;
         let client = cluster.client()?;
@@ -87,6 +87,6 @@ async fn no_moment_shows_half_a_transfer_and_shredding_one_bank_leaves_the_other
         assert_eq!(from + to, 0, "at {index}");
         totals.insert(to);
     }
-    assert!(totals.len() > MOMENTS / 3, "{totals:?}");
+    assert!(totals.len() > moments / 3, "{totals:?}");
     finish(cluster, &[])
 }
