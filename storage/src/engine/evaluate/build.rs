@@ -29,6 +29,8 @@ const DEFAULT_DOCUMENTS: u32 = 1000;
 /// Default if the command has no limit.
 const DEFAULT_BYTES: u64 = 2 << 20;
 
+const EXCEEDS_QUOTA: &str = "the index doesn't fit into the tenant's storage quota: delete documents or drop collections, or ask the operator to raise the quota";
+
 /// Adds some documents to the indexes of the oldest build. The last part makes them ready. A document that one of
 /// them can't contain ends the build and removes all its indexes, since they were created together.
 pub fn build_index(
@@ -38,8 +40,8 @@ pub fn build_index(
     let collection = CollectionId(action.collection_id);
     let catalog = evaluation.state.catalog().collection(collection);
     // The next build may be another one than the build that the quota has refused, but a rebuild never fails for the quota.
-    let failure = action.failure.as_ref().filter(|_| !catalog.is_rebuilding());
-    let failure = failure.map(|message| DocumentError::new(ErrorCode::TenantQuotaExceeded, message.clone()));
+    let failure = (action.exceeds_quota && !catalog.is_rebuilding())
+        .then(|| DocumentError::new(ErrorCode::TenantQuotaExceeded, EXCEEDS_QUOTA));
     let Some(build) = catalog.oldest_build() else {
         // Clients wait for ordinary indexes, so search indexes come last.
         if let Some(index) = catalog.search_indexes.iter().find(|index| index.is_building()) {

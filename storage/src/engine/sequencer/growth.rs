@@ -51,7 +51,7 @@ pub fn check_command(
             check_growth(Growth::Build(bytes))
         }
         // A step that ends a build with a failure only deletes.
-        Some(Action::BuildIndex(action)) if action.failure.is_some() => Ok(()),
+        Some(Action::BuildIndex(action)) if action.exceeds_quota => Ok(()),
         // The leader proposes the steps, but a client has asked for the index.
         Some(Action::BuildIndex(action)) if action.counts_toward_quota => {
             self::check_growth(databases, database, Growth::Build(bytes), Origin::Client)
