@@ -91,11 +91,12 @@ pub fn date_of(term: &[u8]) -> Option<f64> {
     decode_key(term)?.as_datetime().map(|date| date.timestamp_millis() as f64)
 }
 
-/// Where the type of a term stands in a sort: numbers, strings, UUIDs, ObjectIds, booleans, dates. `None` for null, which sorts as a
-/// missing value does.
-pub fn rank_of_type(term: &[u8]) -> Option<u8> {
+/// Where the type of a term stands in a sort: numbers, strings, UUIDs, ObjectIds, booleans, dates. Each sort chooses the
+/// `rank_of_null`. `None` for a string that only facets may read.
+pub fn rank_of_type(term: &[u8], rank_of_null: u8) -> Option<u8> {
     match *term.first()? {
-        FACET_STRING | NULL => None,
+        FACET_STRING => None,
+        NULL => Some(rank_of_null),
         STRING => Some(NUMBER + 1),
         other => Some(other),
     }

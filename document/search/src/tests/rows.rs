@@ -37,6 +37,22 @@ fn values_of_all_types_sort_as_in_atlas() {
 }
 
 #[test]
+fn null_in_an_array_sorts_as_null_does() {
+    let values = [bson!(1), bson!([null, 5]), bson!(9), bson!(null)];
+    let index = Index::of_text(doc! { "dynamic": true }).with(values.map(|value| doc! { "v": value }));
+    for (order, no_data, expected) in [
+        (1, "lowest", [1, 3, 0, 2]),
+        (-1, "lowest", [2, 1, 0, 3]),
+        (1, "highest", [0, 1, 2, 3]),
+        (-1, "highest", [1, 3, 2, 0]),
+    ] {
+        let stage =
+            doc! { "exists": { "path": "v" }, "sort": { "v": { "order": order, "noData": no_data } } };
+        assert_eq!(ranking(&index.search(&stage)), expected, "{stage}");
+    }
+}
+
+#[test]
 fn a_token_serves_only_its_own_sort() {
     let index = Index::of_text(doc! { "dynamic": true }).with([doc! { "n": 1 }]);
     let stage = |direction: i32| doc! { "exists": { "path": "n" }, "sort": { "n": direction } };

@@ -158,12 +158,15 @@ impl<'s> Positions<'s> {
                 // No score is negative, so its bits sort as it does.
                 None => out.extend(scorer.score()?.to_bits().to_be_bytes()),
                 Some(column) => {
-                    let values =
-                        column.values(number)?.filter_map(|value| Some((rank_of_type(value)?, value)));
+                    // Null sorts as a missing value does, also as an element of an array.
+                    let no_data = if key.is_missing_highest { u8::MAX } else { 0 };
+                    let values = column
+                        .values(number)?
+                        .filter_map(|value| Some((rank_of_type(value, no_data)?, value)));
                     // An array counts as its first element in the direction of the sort.
                     match if key.is_descending { values.max() } else { values.min() } {
-                        Some((rank, value)) => write_value(rank, value, out),
-                        None => out.push(if key.is_missing_highest { u8::MAX } else { 0 }),
+                        Some((rank, value)) if rank != no_data => write_value(rank, value, out),
+                        _ => out.push(no_data),
                     }
                 }
             }
