@@ -313,6 +313,36 @@ fn the_joined_form_of_a_word_stands_for_its_parts() {
 }
 
 #[test]
+fn a_word_with_a_joined_form_needs_that_form_or_all_of_its_parts() {
+    let texts = ["PS5 console", "5 apples", "5 PS", "wifi 6", "wi 6", "fi 6 wi", "wifi"];
+    let index_with = |options: Document| {
+        let filter = doc! { "type": "wordDelimiterGraph", "delimiterOptions": options };
+        let analyzer =
+            doc! { "name": "own", "tokenizer": { "type": "whitespace" }, "tokenFilters": [filter] };
+        let definition = doc! { "analyzers": [analyzer], "analyzer": "own", "mappings": { "dynamic": true } };
+        Index::new(IndexKind::Text, definition).with(texts.map(|text| doc! { "t": text }))
+    };
+    let text = |query| on_t("text", query, doc! {});
+    assert_matches(
+        &index_with(doc! { "preserveOriginal": true, "concatenateWords": true }),
+        &[
+            (text("PS5"), &[0, 2]),
+            (text("PS5 apples"), &[0, 1, 2]),
+            (text("wi-fi-6"), &[3, 5]),
+            (on_t("text", "PS5 console", doc! { "matchCriteria": "all" }), &[0]),
+            (on_t("text", "PS5", doc! { "fuzzy": { "maxEdits": 1, "prefixLength": 3 } }), &[0, 2]),
+            (doc! { "queryString": { "defaultPath": "t", "query": "PS5" } }, &[0, 2]),
+        ],
+    );
+    assert_matches(&index_with(doc! { "concatenateAll": true }), &[(text("PS-5"), &[0, 2])]);
+    let without_parts =
+        doc! { "preserveOriginal": true, "generateWordParts": false, "generateNumberParts": false };
+    assert_matches(&index_with(without_parts), &[(text("PS5"), &[0])]);
+    // Without a joined form, each part is a word of the query.
+    assert_matches(&index_with(doc! {}), &[(text("PS5"), &[0, 1, 2])]);
+}
+
+#[test]
 fn a_synonym_can_begin_or_end_with_a_stop_word() {
     let synonyms = doc! { "name": "s", "analyzer": "lucene.english", "source": { "collection": "synonyms" } };
     let definition =

@@ -44,17 +44,47 @@ impl Stretch {
 
 /// Divides `query` into stretches, so that "wifi" can stand for both parts of "wi-fi". `None` if the query has no such term.
 pub fn with_joined_forms(query: &[Slot]) -> Option<Vec<Stretch>> {
-    let mut rest = Some(query).filter(|all| all.iter().any(|slot| !slot.joined.is_empty()))?;
-    let mut stretches = Vec::new();
-    while let Some(first) = rest.first() {
-        let width = first.joined.iter().map(|(_, width)| *width).max().unwrap_or(1);
-        let words;
-        (words, rest) = rest.split_at(rest.partition_point(|slot| slot.position < first.position + width));
-        let joined = first.joined.iter().filter(|(_, own)| *own == width);
-        let wordings = joined.map(|(term, _)| vec![Slot::new(0, vec![term.clone()])]);
-        stretches.push(Stretch::new(words, wordings.chain([from_zero(words.to_vec())]).collect()));
+    let stretch = |span: Span<'_>| {
+        let wordings = span.joined.iter().map(|term| vec![Slot::new(0, vec![(*term).to_owned()])]);
+        Stretch::new(span.slots, wordings.chain([from_zero(span.slots.to_vec())]).collect())
+    };
+    has_joined_forms(query).then(|| spans(query).map(stretch).collect())
+}
+
+/// Whether a term of `query` stands for several positions.
+pub fn has_joined_forms(query: &[Slot]) -> bool {
+    query.iter().any(|slot| !slot.joined.is_empty())
+}
+
+/// The positions of a query that one word with delimiters takes, or the single position of another word.
+pub struct Span<'q> {
+    slots: &'q [Slot],
+    /// The terms that stand for all positions of the span, in order. Empty for a word that has no joined form.
+    pub joined: Vec<&'q str>,
+}
+
+impl Span<'_> {
+    /// The slots of the span without its joined terms. Narrower joined terms remain, such as "wifi" in "wi-fi-6".
+    pub fn parts(&self) -> Vec<Slot> {
+        let mut parts = self.slots.to_vec();
+        let is_part = |term: &str| self.joined.binary_search(&term).is_err();
+        parts[0].terms.retain(|term| is_part(term));
+        parts[0].joined.retain(|(term, _)| is_part(term));
+        parts.retain(|slot| !slot.terms.is_empty());
+        parts
     }
-    Some(stretches)
+}
+
+/// Divides a query into spans, each as wide as the widest term at its start.
+pub fn spans(mut query: &[Slot]) -> impl Iterator<Item = Span<'_>> {
+    std::iter::from_fn(move || {
+        let first = query.first()?;
+        let width = first.joined.iter().map(|(_, width)| *width).max().unwrap_or(1);
+        let slots;
+        (slots, query) = query.split_at(query.partition_point(|slot| slot.position < first.position + width));
+        let joined = first.joined.iter().filter(|(_, own)| *own == width);
+        Some(Span { slots, joined: joined.map(|(term, _)| term.as_str()).collect() })
+    })
 }
 
 /// Moves `words` so that the first has the position 0.

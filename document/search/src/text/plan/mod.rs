@@ -150,14 +150,10 @@ impl<'s> Planner<'s> {
         match kind {
             Kind::Text { paths, queries, needs_all, fuzzy, synonyms } => {
                 for (field, query) in self.analyzed(paths, queries, synonyms.as_deref(), boost)? {
-                    // If any word will do, so will the parts of a word and its joined form.
-                    let has_wordings = synonyms.is_some() || *needs_all && fuzzy.is_none();
-                    found.extend(
-                        match self.stretches(&query, synonyms.as_deref())?.filter(|_| has_wordings) {
-                            Some(stretches) => self.words_in_any_wording(&field, stretches, *needs_all)?,
-                            None => self.words(&field, &query, *needs_all, *fuzzy)?,
-                        },
-                    );
+                    found.extend(match synonyms {
+                        Some(name) => self.words_or_synonyms(&field, &query, name, *needs_all)?,
+                        None => self.words_or_joined_forms(&field, &query, *needs_all, *fuzzy)?,
+                    });
                 }
             }
             Kind::Phrase { paths, queries, slop, synonyms } => {

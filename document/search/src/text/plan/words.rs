@@ -24,7 +24,7 @@ use crate::{
         phrase::{Phrase, Word},
         scorer::{Boxed, Term},
         synonyms::stretches,
-        wordings::{Stretch, with_joined_forms},
+        wordings::{Stretch, has_joined_forms, spans, with_joined_forms},
     },
     value::shortened,
 };
@@ -161,6 +161,33 @@ impl<'s> Planner<'s> {
         Ok(self.any_or_all(each, needs_all))
     }
 
+    /// As [`Self::words`], but a word with a joined form needs that form or all of its parts, as in Lucene. So "PS5" doesn't find
+    /// every "5".
+    pub(super) fn words_or_joined_forms(
+        &mut self,
+        field: &Field<'_>,
+        query: &[Slot],
+        needs_all: bool,
+        fuzzy: Option<Fuzzy>,
+    ) -> Result<Alternatives<'s>> {
+        if !has_joined_forms(query) {
+            return self.words(field, query, needs_all, fuzzy);
+        }
+        let mut each = Vec::new();
+        for span in spans(query) {
+            let mut forms = Vec::new();
+            for term in &span.joined {
+                forms.extend(self.word(field, term, field.boost, fuzzy)?);
+            }
+            let parts = span.parts();
+            if !parts.is_empty() {
+                forms.extend(self.words_or_joined_forms(field, &parts, parts.len() > 1, fuzzy)?);
+            }
+            each.push(forms);
+        }
+        Ok(self.any_or_all(each, needs_all))
+    }
+
     /// Combines the alternatives for each word of a query.
     fn any_or_all(&self, each: Vec<Alternatives<'s>>, needs_all: bool) -> Alternatives<'s> {
         if !needs_all {
@@ -240,15 +267,16 @@ impl<'s> Planner<'s> {
         }
     }
 
-    /// As [`Self::words`], for a query with other wordings. A wording of several words matches as a phrase.
-    pub(super) fn words_in_any_wording(
+    /// As [`Self::words`], with the `synonyms` of this name. A wording of several words matches as a phrase.
+    pub(super) fn words_or_synonyms(
         &mut self,
         field: &Field<'_>,
-        stretches: Vec<Stretch>,
+        query: &[Slot],
+        synonyms: &str,
         needs_all: bool,
     ) -> Result<Alternatives<'s>> {
         let mut each = Vec::new();
-        for stretch in stretches {
+        for stretch in stretches(self.store, self.synonym_source(synonyms)?, query)? {
             let mut forms = Vec::new();
             for wording in &stretch.wordings {
                 forms.extend(self.phrase(field, wording, 0)?);
