@@ -84,10 +84,14 @@ pub fn path_of_words(scope: Scope, field: &[u8]) -> Option<&str> {
     str::from_utf8(field.strip_suffix(&[0, Role::Words as u8, 0])?).ok()
 }
 
+/// Whether the field or the list with this `name` has `role`.
+pub fn has_role(name: &[u8], role: Role) -> bool {
+    name.iter().skip_while(|byte| **byte != 0).nth(1) == Some(&(role as u8))
+}
+
 /// Whether the payloads of a list are columns.
 pub fn is_column(list: &[u8]) -> bool {
-    let role = list.iter().skip_while(|byte| **byte != 0).nth(1);
-    role.is_some_and(|role| [Role::Present as u8, Role::Places as u8].contains(role))
+    has_role(list, Role::Present) || has_role(list, Role::Places)
 }
 
 /// The name of the list of `term` in `field`.

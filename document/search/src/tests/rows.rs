@@ -92,6 +92,36 @@ fn highlights_are_the_sentences_with_hits() {
 }
 
 #[test]
+fn highlights_cover_paths_that_the_query_does_not_name() {
+    let stems = doc! { "stems": { "type": "string", "analyzer": "lucene.english" } };
+    let field = bson!([{ "type": "string", "multi": stems }, { "type": "autocomplete" }]);
+    let parts = doc! { "type": "embeddedDocuments", "dynamic": true };
+    let index = Index::of_text(doc! { "fields": { "t": &field, "title": field, "parts": parts } })
+        .with([doc! { "t": "Green tea", "title": "All about tea cups", "parts": [{ "t": "all" }] }]);
+    let tea = || on_t("text", "tea", doc! {});
+    let or_tea = |other: Document| doc! { "compound": { "should": [tea(), other] } };
+    let embedded = doc! { "path": "parts", "operator": { "text": { "path": "parts.t", "query": "all" } } };
+    for (operator, expected) in [
+        (tea(), "title: All about [tea] cups"),
+        (on_t("text", "tea cups", doc! {}), "title: All about [tea] [cups]"),
+        (or_tea(on_t("phrase", "all about", doc! {})), "title: [All] [about] [tea] cups"),
+        (on_t("wildcard", "t*", doc! { "allowAnalyzedField": true }), "title: All about [tea] cups"),
+        (on_t("autocomplete", "te", doc! {}), "title: All about [tea] cups"),
+        (or_tea(doc! { "embeddedDocument": embedded }), "title: All about [tea] cups"),
+    ] {
+        for path in [bson!(["t", "title"]), bson!({ "wildcard": "t*" })] {
+            assert_eq!(
+                highlights(&index, operator.clone(), doc! { "path": path }),
+                ["t: Green [tea]", expected]
+            );
+        }
+    }
+    let cup = |path: Bson| highlights(&index, on_t("text", "green cup", doc! {}), doc! { "path": path });
+    assert_eq!(cup(bson!("title")), [""; 0]);
+    assert_eq!(cup(bson!({ "value": "title", "multi": "stems" })), ["title: All about tea [cups]"]);
+}
+
+#[test]
 fn score_details_add_up_to_the_score() {
     fn check(details: &Document) -> f64 {
         let parts =

@@ -53,8 +53,14 @@ pub enum Mark {
     Range(std::ops::Bound<String>, std::ops::Bound<String>),
 }
 
-/// What a query looks for, by the [names](keys::field) of the fields.
-pub type Marks = BTreeMap<Vec<u8>, Vec<Mark>>;
+/// What a query looks for. As in Atlas, a mark gives hits at every highlighted path, whichever path the query has searched.
+#[derive(Default)]
+pub struct Marks {
+    of_words: Vec<Mark>,
+    of_grams: Vec<Mark>,
+    /// The [names](keys::field) of the fields that the query searches.
+    fields: BTreeSet<Vec<u8>>,
+}
 
 pub struct Highlighter {
     marks: Marks,
@@ -93,6 +99,22 @@ impl Highlight {
     }
 }
 
+impl Marks {
+    /// Adds what the query looks for in the field with this name.
+    pub fn add(&mut self, field: &[u8], mark: Mark) {
+        self.fields.insert(field.to_vec());
+        let marks = if keys::has_role(field, Role::Grams) { &mut self.of_grams } else { &mut self.of_words };
+        // A query with many paths has the same words for each path.
+        let is_same = |known: &Mark| match (known, &mark) {
+            (Mark::Words(known, known_slop), Mark::Words(new, slop)) => (known, known_slop) == (new, slop),
+            _ => false,
+        };
+        if !marks.iter().any(is_same) {
+            marks.push(mark);
+        }
+    }
+}
+
 impl Highlighter {
     pub fn new(definition: &Definition, highlight: &Highlight, marks: Marks) -> Result<Self> {
         let mut patterns = Vec::new();
@@ -119,25 +141,24 @@ impl Highlighter {
         document: &[u8],
     ) -> Result<Vec<Document>> {
         let mut strings: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        let is_named = |path: &str| {
-            highlight.paths.iter().any(|own| matches!(own, Path::Named(name, _) if name == path))
-        };
         each_string(
             RawBsonRef::Document(RawDocument::from_bytes(document).map_err(unreadable)?),
             &mut String::new(),
             &mut |path, text| {
-                if is_named(path) || self.patterns.iter().any(|pattern| pattern.matches(path)) {
+                if self.variants(highlight, path).next().is_some() {
                     strings.entry(path.to_owned()).or_default().push(text);
                 }
             },
         )?;
         let mut found = Vec::new();
         for (path, texts) in strings {
+            let variants = Vec::from_iter(self.variants(highlight, &path));
             let mut passages = Vec::new();
             let mut examined = 0;
             for text in texts {
                 let text = start_of(text, highlight.max_characters - examined);
-                passages.extend(sentences(text, self.hits(store, definition, &path, text)?, examined));
+                let hits = self.hits(store, definition, &path, &variants, text)?;
+                passages.extend(sentences(text, hits, examined));
                 examined += text.chars().count();
             }
             let best = best(passages, examined, highlight.max_passages).into_iter();
@@ -148,12 +169,23 @@ impl Highlighter {
         Ok(found)
     }
 
-    /// The bytes of `text` that the query has matched with any of the path's analyzers: ascending, and without overlaps.
+    /// The names of the analyzers with which the option asks for `path`. The name of the main analyzer is empty.
+    fn variants<'a>(&'a self, highlight: &'a Highlight, path: &'a str) -> impl Iterator<Item = &'a str> {
+        let named = highlight.paths.iter().filter_map(move |own| match own {
+            Path::Named(name, variant) if name == path => Some(variant.as_str()),
+            _ => None,
+        });
+        named.chain(self.patterns.iter().filter(move |pattern| pattern.matches(path)).map(|_| ""))
+    }
+
+    /// The bytes of `text` that the query matches: ascending, and without overlaps. The text passes the analyzers that `variants`
+    /// names, and those with which the query searches `path`.
     fn hits(
         &self,
         store: &dyn Store,
         definition: &Definition,
         path: &str,
+        variants: &[&str],
         text: &str,
     ) -> Result<Vec<Range<usize>>> {
         let Some(mapping) = definition.mapping(ROOT, path) else { return Ok(Vec::new()) };
@@ -162,7 +194,11 @@ impl Highlighter {
         let of_grams = mapping.grams.iter().map(|own| (Role::Grams, "", &own.analyzer, Some(own)));
         let mut hits = Vec::new();
         for (role, variant, analyzer, grams) in of_words.chain(of_grams) {
-            let Some(marks) = self.marks.get(&keys::field(ROOT, path, role, variant)) else { continue };
+            let marks = if grams.is_some() { &self.marks.of_grams } else { &self.marks.of_words };
+            let is_searched = || self.marks.fields.contains(&keys::field(ROOT, path, role, variant));
+            if marks.is_empty() || !(variants.contains(&variant) || is_searched()) {
+                continue;
+            }
             let words = words(store, analyzer, grams, text)?;
             for mark in marks {
                 store.check()?;

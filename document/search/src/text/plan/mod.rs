@@ -107,10 +107,10 @@ impl<'s> Planner<'s> {
         Column::open(self.store, self.definition, self.scope, path, role)
     }
 
-    /// Notes what the query looks for in the field with this name.
+    /// Notes what the query looks for in the field with this name. Embedded documents have no highlights.
     fn mark(&mut self, field: &[u8], mark: impl FnOnce() -> Mark) {
-        if let Some(notes) = self.notes.as_mut().filter(|_| !self.is_excluded) {
-            notes.marks.entry(field.to_vec()).or_default().push(mark());
+        if let Some(notes) = self.notes.as_mut().filter(|_| !self.is_excluded && self.scope == ROOT) {
+            notes.marks.add(field, mark());
         }
     }
 

@@ -217,7 +217,9 @@ impl<'s> Planner<'s> {
         for form in self.forms(field, word, fuzzy)? {
             found.extend(self.cursor(field, [form.term.as_str()])?.map(|cursor| (cursor, form)));
         }
-        let terms = || found.iter().map(|(_, form)| shortened(&form.term).into_owned()).collect();
+        // Another highlighted field can have the word although this field lacks it.
+        let others = found.iter().map(|(_, form)| form.term.as_str()).filter(|term| *term != word);
+        let terms = || others.chain([word]).map(|term| shortened(term).into_owned()).collect();
         self.mark(&field.name, || Mark::Words(vec![Slot::new(0, terms())], 0));
         // All count as common as the commonest, or a rare misspelling would beat the word itself.
         let documents = found.iter().map(|(cursor, _)| cursor.length).max().unwrap_or(0);
@@ -238,6 +240,7 @@ impl<'s> Planner<'s> {
         if query.len() < 2 {
             return self.words(field, query, false, None);
         }
+        self.mark(&field.name, || Mark::Words(query.to_vec(), slop));
         let mut words = Vec::new();
         for (place, slot) in query.iter().enumerate() {
             let Some(cursor) = self.cursor(field, slot.terms.iter().map(String::as_str))? else {
@@ -246,7 +249,6 @@ impl<'s> Planner<'s> {
             let twin = query[..place].iter().rposition(|earlier| earlier.terms == slot.terms);
             words.push(Word::new(cursor, slot.position, twin));
         }
-        self.mark(&field.name, || Mark::Words(query.to_vec(), slop));
         let label = self.label(field, query.iter().map(|slot| slot.terms[0].as_str()));
         Ok(vec![Box::new(Phrase::new(self.store, words, slop, field.bm25.clone(), field.boost, label))])
     }
