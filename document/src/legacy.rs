@@ -20,9 +20,11 @@ pub enum Rules {
     Feature6,
     /// Those of versions 10 and 11.
     Feature10,
-    /// Those since version 12.
-    #[default]
+    /// Those of versions 12 to 14.
     Feature12,
+    /// Those since version 15.
+    #[default]
+    Feature15,
 }
 
 macro_rules! switches {
@@ -107,12 +109,16 @@ switches! {
         /// A write tests an `$expr` before the conditions that are written after it.
         tests_expressions_where_written,
     }
+    before Feature15 {
+        /// A condition that a symbol satisfies can use a partial index that has only strings, and then misses the symbols.
+        overlooks_symbols,
+    }
 }
 
 impl Rules {
     /// All of them, in ascending order.
-    pub const ALL: [Self; 5] =
-        [Self::Feature4, Self::Feature5, Self::Feature6, Self::Feature10, Self::Feature12];
+    pub const ALL: [Self; 6] =
+        [Self::Feature4, Self::Feature5, Self::Feature6, Self::Feature10, Self::Feature12, Self::Feature15];
 
     /// The rules for an entry's feature version.
     pub fn of_feature(feature: u32) -> Self {
@@ -121,7 +127,8 @@ impl Rules {
             5 => Self::Feature5,
             6..10 => Self::Feature6,
             10..12 => Self::Feature10,
-            12.. => Self::Feature12,
+            12..15 => Self::Feature12,
+            15.. => Self::Feature15,
         }
     }
 
@@ -133,7 +140,12 @@ impl Rules {
     /// The version of the collation data for new indexes, and for commands that specify a collation.
     pub fn collation_version(self) -> u32 {
         match self {
-            Self::Feature4 | Self::Feature5 | Self::Feature6 | Self::Feature10 | Self::Feature12 => 1,
+            Self::Feature4
+            | Self::Feature5
+            | Self::Feature6
+            | Self::Feature10
+            | Self::Feature12
+            | Self::Feature15 => 1,
         }
     }
 }

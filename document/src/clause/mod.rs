@@ -13,7 +13,7 @@ pub(crate) use key_range::AFTER;
 pub use key_range::KeyRange;
 pub(crate) use values::{FieldKeys, Values};
 
-use crate::{geo::Area, path::FieldPath, text::TextSearch};
+use crate::{Rules, geo::Area, path::FieldPath, text::TextSearch};
 
 /// A necessary condition for a match: implied by the filter, but possibly weaker.
 pub(crate) enum Clause {
@@ -44,6 +44,8 @@ pub(crate) struct FieldClause {
     /// Whether it comes from an expression, for which an array in the path is one value: neither filters nor indexes
     /// work that way.
     pub(crate) computed: bool,
+    /// The rules of the command that has the condition.
+    rules: Rules,
     one: OnceCell<FieldKeys>,
     many: OnceCell<FieldKeys>,
 }
@@ -58,15 +60,26 @@ pub(crate) struct ElementMatch {
 }
 
 impl FieldClause {
-    pub(crate) fn new(path: FieldPath, values: Values, negated: bool, elements: Vec<ElementMatch>) -> Self {
+    pub(crate) fn new(
+        path: FieldPath,
+        values: Values,
+        negated: bool,
+        elements: Vec<ElementMatch>,
+        rules: Rules,
+    ) -> Self {
         let one = OnceCell::new();
         let many = OnceCell::new();
-        Self { path, values, negated, elements, computed: false, one, many }
+        Self { path, values, negated, elements, computed: false, rules, one, many }
     }
 
     /// A condition of an expression.
     pub(crate) fn computed(path: FieldPath, values: Values) -> Self {
-        Self { computed: true, ..Self::new(path, values, false, Vec::new()) }
+        Self { computed: true, ..Self::new(path, values, false, Vec::new(), Rules::default()) }
+    }
+
+    /// Whether a plan must expect documents that satisfy the condition with a symbol.
+    pub(crate) fn admits_symbols(&self) -> bool {
+        !self.rules.overlooks_symbols() && (self.negated || self.values.admits_symbols())
     }
 
     /// Whether there is a single value at the path, in a document or in the tested element.

@@ -16,6 +16,8 @@ pub(crate) struct Values {
     pub(crate) exact: bool,
     /// Whether all types are included except symbols, which are deprecated and have the keys of strings.
     pub(crate) exact_but_symbols: bool,
+    /// Whether no symbol satisfies the condition, whatever the keys are.
+    pub(crate) excludes_symbols: bool,
 }
 
 /// The keys that a document can have in an index if it satisfies a condition: at least one of its keys is among them.
@@ -50,22 +52,38 @@ impl FieldKeys {
 impl Values {
     /// Unknown values.
     pub(crate) fn any() -> Self {
-        Self { keys: Intervals::full(), missing: true, exact: false, exact_but_symbols: false }
+        Self {
+            keys: Intervals::full(),
+            missing: true,
+            exact: false,
+            exact_but_symbols: false,
+            excludes_symbols: false,
+        }
     }
 
     /// Exactly these values.
     pub(crate) fn exactly(keys: Intervals, missing: bool) -> Self {
-        Self { keys, missing, exact: true, exact_but_symbols: true }
+        Self { keys, missing, exact: true, exact_but_symbols: true, excludes_symbols: false }
     }
 
     /// A subset of these values.
     pub(crate) fn within(keys: Intervals) -> Self {
-        Self { keys, missing: false, exact: false, exact_but_symbols: false }
+        Self { keys, missing: false, exact: false, exact_but_symbols: false, excludes_symbols: false }
+    }
+
+    /// Whether a symbol may satisfy the condition. A symbol equals the string with the same text.
+    pub(crate) fn admits_symbols(&self) -> bool {
+        !self.excludes_symbols && self.keys.meets(TypeClass::String)
     }
 
     /// The values that satisfy one of two conditions.
     pub(crate) fn or(self, other: Self) -> Self {
+        // The keys are searched only if one of the conditions is a `$type`.
+        let excludes_symbols = (self.excludes_symbols || other.excludes_symbols)
+            && !self.admits_symbols()
+            && !other.admits_symbols();
         Self {
+            excludes_symbols,
             keys: Intervals::union([self.keys, other.keys]),
             missing: self.missing || other.missing,
             exact: self.exact && other.exact,

@@ -204,7 +204,8 @@ impl Reader<'_> {
         place: &ElementContext,
     ) -> Clause {
         let Some(path) = place.path_of(path) else { return Clause::Opaque };
-        let field = |values| FieldClause::new(path.clone(), values, negated, place.elements.clone());
+        let rules = self.variables.rules();
+        let field = |values| FieldClause::new(path.clone(), values, negated, place.elements.clone(), rules);
         match predicate {
             Predicate::ElementWith(inner) | Predicate::ElementThat(inner) => {
                 // An element named by its index, and one in a nested array, is in an index as a whole.
@@ -318,7 +319,7 @@ fn members(set: &ValueSet, collation: &Collation) -> Values {
         keys = Intervals::union(too_long.into_iter().map(Intervals::of_class).chain([keys]));
     }
     let missing = set.contains(&Bson::Null);
-    Values { keys, missing, exact, exact_but_symbols: exact }
+    Values { keys, missing, exact, exact_but_symbols: exact, excludes_symbols: false }
 }
 
 /// The strings with the pattern's prefix, and an equal stored regular expression.
@@ -361,7 +362,8 @@ fn typed(types: TypeSet) -> Values {
         exact &= others.is_empty();
         exact_but_symbols &= others.iter().all(|value| matches!(value, Bson::Symbol(_)));
     }
-    Values { keys: Intervals::union(classes), missing: false, exact, exact_but_symbols }
+    let excludes_symbols = !types.contains(&Bson::Symbol(String::new()));
+    Values { keys: Intervals::union(classes), missing: false, exact, exact_but_symbols, excludes_symbols }
 }
 
 fn one_of_each_type() -> Vec<Bson> {

@@ -399,7 +399,7 @@ fn an_or_fixes_the_fields_of_its_only_possible_branch() {
         for rules in crate::Rules::ALL {
             let variables = crate::Variables::new(DateTime::from_millis(0), 0).with_rules(rules);
             let filter = Filter::parse_with(&doc! {"$or": [&other, {"a": 1}]}, variables.into()).unwrap();
-            let expected = (is_void && rules == crate::Rules::Feature12).then(|| ("a".to_owned(), 1.into()));
+            let expected = (is_void && !rules.counts_void_branches()).then(|| ("a".to_owned(), 1.into()));
             assert_eq!(filter.equality_fields().unwrap(), Vec::from_iter(expected), "{other} {rules:?}");
         }
     }

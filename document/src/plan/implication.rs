@@ -44,6 +44,10 @@ pub(super) fn field_implies(known: &FieldClause, wanted: &FieldClause) -> bool {
     if !wanted.values.exact_but_symbols || (!known.elements.is_empty() && known.values.missing) {
         return false;
     }
+    // `{a: "x"}` matches the symbol "x", but `{a: {$type: "string"}}` doesn't.
+    if !wanted.values.exact && known.admits_symbols() {
+        return false;
+    }
     if known.negated {
         // Neither null nor missing, so there is a value. A longer path may find nothing.
         return known.path.components().len() == 1

@@ -6,7 +6,7 @@ use bson::{Bson, Document, bson, doc};
 
 use super::store::Store;
 use crate::ErrorCode;
-use crate::{Direction, Filter, Hint, Plan, PlanRequest, Sort, Variables, plan};
+use crate::{Direction, Filter, Hint, Plan, PlanRequest, Rules, Sort, Variables, plan};
 
 /// A stage with its input stages: `FETCH(a_1 a: [5, 5])`. An index scan is its name and bounds, after a `<` if it is
 /// read backward.
@@ -277,7 +277,7 @@ fn indexes_that_lack_documents() {
             (doc! {"p": 1, "q": 7}, none.clone(), "FETCH?(p_1 p: [1, 1])"),
             (doc! {"p": 1, "q": {"$gt": 5}}, none.clone(), "FETCH(p_1 p: [1, 1])"),
             (doc! {"p": 1, "$or": [{"q": 7}, {"q": {"$gte": 9}}]}, none.clone(), "FETCH?(p_1 p: [1, 1])"),
-            (doc! {"u": "x"}, none.clone(), "FETCH(u_1 u: [\"x\", \"x\"])"),
+            (doc! {"u": "x"}, none.clone(), "COLLSCAN?"),
             (doc! {"u": 1}, none.clone(), "COLLSCAN?"),
             (doc! {"h": 7}, none.clone(), "FETCH?(h_hashed h: [7, 7])"),
             (doc! {"h": {"$gt": 7}}, none.clone(), "COLLSCAN?"),
@@ -285,6 +285,39 @@ fn indexes_that_lack_documents() {
             (doc! {"i": 7}, none.clone(), "COLLSCAN?"),
         ],
     );
+}
+
+#[test]
+fn a_partial_index_of_strings_hides_no_symbol() {
+    // Returns whether the plan reads the index, and the number of matches.
+    let run = |partial: &Document, condition: &Bson, rules| {
+        let spec = doc! {"key": {"u": 1}, "partialFilterExpression": {"u": partial}};
+        let documents = [doc! {"u": "x"}, doc! {"u": Bson::Symbol("x".into())}, doc! {"u": 1}];
+        let store = store(&[spec], &documents);
+        let candidates = store.candidates();
+        let variables = Variables::default().with_rules(rules).into();
+        let filter = Filter::parse_with(&doc! {"u": condition}, variables).unwrap();
+        let plan = plan(&PlanRequest::new(&filter, 10_000), &candidates).unwrap();
+        let found = plan.matches(&store, &filter, &candidates).map(Result::unwrap).count();
+        (store.entries_read.get() > 0, found)
+    };
+    let strings = doc! {"$type": "string"};
+    let or_numbers = doc! {"$type": ["string", "number"]};
+    for (partial, condition, expected) in [
+        (&strings, bson!("x"), (false, 2)),
+        (&strings, bson!({"$in": ["x", "y"]}), (false, 2)),
+        (&strings, bson!({"$gt": "a"}), (false, 2)),
+        (&strings, bson!({"$type": "symbol"}), (false, 1)),
+        (&strings, bson!({"$type": "string"}), (true, 1)),
+        (&strings, bson!({"$eq": "x", "$type": "string"}), (true, 1)),
+        (&or_numbers, bson!(1), (true, 1)),
+        (&or_numbers, bson!({"$in": [1, "x"]}), (false, 3)),
+        (&doc! {"$type": ["string", "symbol"]}, bson!("x"), (true, 2)),
+        (&doc! {"$gte": ""}, bson!("x"), (true, 2)),
+    ] {
+        assert_eq!(run(partial, &condition, Rules::default()), expected, "{condition} with {partial}");
+    }
+    assert_eq!(run(&strings, &bson!("x"), Rules::Feature12), (true, 1), "a command in an earlier log");
 }
 
 #[test]

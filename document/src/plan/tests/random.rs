@@ -143,13 +143,13 @@ fn filter(random: &mut impl RngExt, pool: &[Bson], specs: &[Document], depth: us
         .collect()
 }
 
-/// The filter of a partial index. Not strings by type, since symbols are not included.
+/// The filter of a partial index.
 fn partial_filter(random: &mut impl RngExt, pool: &[Bson]) -> Document {
     let path = *["a", "b", "c", "a.b"].choose(random).unwrap();
     let mut operand = || pool.choose(random).unwrap().clone();
     let one = operand();
     let two = operand();
-    match random.random_range(0..9) {
+    match random.random_range(0..10) {
         0 => doc! {path: {"$exists": true}},
         1 => doc! {path: {"$type": "number"}},
         2 => doc! {path: {"$type": ["null", "array"]}},
@@ -158,6 +158,7 @@ fn partial_filter(random: &mut impl RngExt, pool: &[Bson]) -> Document {
         5 => doc! {path: {"$gte": one}},
         6 => doc! {path: {"$lt": one}},
         7 => doc! {path: {"$gt": one, "$lte": two}},
+        8 => doc! {path: {"$type": "string"}},
         _ => doc! {"$or": [{path: one}, {"b": {"$gte": two}}]},
     }
 }
