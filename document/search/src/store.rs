@@ -54,6 +54,14 @@ pub trait Store: Sync {
     /// The store or `visit` fails.
     fn each_document(&self, collection: &str, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()>;
 
+    /// The encoded document with this record key in the index's own collection. `None` if the store has no access to that collection.
+    ///
+    /// # Errors
+    /// The store fails.
+    fn document(&self, _record_key: &[u8]) -> Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
     /// Called regularly during long work, so that the store can slow it down or end it.
     ///
     /// # Errors

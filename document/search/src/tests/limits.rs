@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bson::{bson, doc};
 
-use super::{Index, assert_matches, message, of_texts, on_t};
+use super::{Index, assert_matches, marked_passages, message, of_texts, on_t};
 use crate::IndexKind;
 
 #[test]
@@ -43,16 +43,42 @@ fn a_pattern_with_many_matches_in_a_long_text_leaves_the_document_out() {
 }
 
 #[test]
-fn a_string_whose_end_no_pattern_sees_is_counted() {
-    let long = "x".repeat(1100) + " needle";
+fn patterns_see_the_end_of_a_long_term() {
+    let start = "a".repeat(1100);
+    let [pdf, txt] = [".pdf", ".txt"].map(|end| format!("{start}{end}"));
+    let wildcard = |pattern: &str| on_t("wildcard", pattern, doc! {});
     for field in [doc! { "type": "token" }, doc! { "type": "string", "analyzer": "lucene.keyword" }] {
-        let index = of_texts(field, &[&long, "needle"]);
-        assert_eq!(index.totals().unfit, 1);
+        let index = of_texts(field, &[&pdf, &txt, &pdf, "b.pdf"]);
+        // Ranges and sorts see only the start.
+        assert_eq!(index.totals().unfit, 3);
+        assert_matches(&index, &[(wildcard("aa*"), &[0, 1, 2]), (wildcard("b*f"), &[3])]);
+        assert_eq!(index.keys.documents_read.load(Relaxed), 0);
         assert_matches(
             &index,
-            &[(on_t("regex", "x+", doc! {}), &[0]), (on_t("wildcard", "*needle", doc! {}), &[1])],
+            &[
+                (wildcard("*.pdf"), &[0, 2, 3]),
+                (wildcard("*a"), &[]),
+                (wildcard("*.t*"), &[1]),
+                (on_t("regex", "a+", doc! {}), &[]),
+                (on_t("regex", r"a+\.txt", doc! {}), &[1]),
+                (doc! { "compound": { "mustNot": wildcard("*.pdf") } }, &[1]),
+            ],
         );
     }
+
+    let name = doc! { "type": "token", "normalizer": "lowercase" };
+    let files = doc! { "type": "embeddedDocuments", "fields": { "name": name } };
+    let index = Index::of_text(doc! { "fields": { "files": files } }).with([
+        doc! { "files": [{ "name": &txt }] },
+        doc! { "files": [{ "name": &txt }, { "name": pdf.to_uppercase() }] },
+    ]);
+    let operator = doc! { "wildcard": { "path": "files.name", "query": "*.pdf" } };
+    assert_matches(&index, &[(doc! { "embeddedDocument": { "path": "files", "operator": operator } }, &[1])]);
+
+    let index = of_texts(doc! { "type": "string", "analyzer": "lucene.keyword" }, &[&pdf]);
+    let mut stage = wildcard("*.pdf");
+    stage.insert("highlight", doc! { "path": "t" });
+    assert_eq!(marked_passages(&index.rows(&stage, 1)[0].1), [format!("t: [{pdf}]")]);
 }
 
 #[test]

@@ -43,6 +43,9 @@ struct Keys {
     checks: AtomicUsize,
     /// The documents of the collection `synonyms`.
     synonyms: Vec<Document>,
+    /// The encoded documents of the index's own collection, by their record keys.
+    documents: BTreeMap<Vec<u8>, Vec<u8>>,
+    documents_read: AtomicUsize,
 }
 
 impl Store for Keys {
@@ -82,6 +85,11 @@ impl Store for Keys {
     fn each_document(&self, collection: &str, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
         let mut documents = self.synonyms.iter().filter(|_| collection == "synonyms");
         documents.try_for_each(|document| visit(&document.to_vec().unwrap()))
+    }
+
+    fn document(&self, record_key: &[u8]) -> Result<Option<Vec<u8>>> {
+        self.documents_read.fetch_add(1, Relaxed);
+        Ok(Some(self.documents[record_key].clone()))
     }
 
     fn check(&self) -> Result<()> {
@@ -171,6 +179,11 @@ impl Index {
                 Some(value) => self.keys.values.insert(key, value),
                 None => self.keys.values.remove(&key),
             };
+        }
+        // Only patterns read documents through the store, and an index of vectors has no patterns.
+        if self.given.0 == IndexKind::Text {
+            let stored = encoded.into_iter().filter_map(|(key, _, after)| Some((key.to_vec(), after?)));
+            self.keys.documents.extend(stored);
         }
         for (id, after) in changes {
             match after {

@@ -10,23 +10,23 @@ use std::{
     },
 };
 
-use bson::{Bson, Document, RawBsonRef, RawDocument, doc};
+use bson::{Bson, Document, doc};
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::{
     operator::{Path, paths},
     pattern::Pattern,
     plan::not_indexed,
+    strings::each_string,
 };
 use crate::{
     Definition, Store,
     analysis::{Analyzer, Slot},
-    entries::unreadable,
     error::Result,
     grams::GramsField,
     keys::{self, ROOT, Role},
     options::{Options, Parsed},
-    value::shortened,
+    value::{is_too_long, shortened},
 };
 
 /// The usual length of a sentence in characters, and the constants of BM25.
@@ -71,6 +71,8 @@ pub struct Highlighter {
 /// A token of a string.
 struct Word {
     term: String,
+    /// The term before it was [`shortened`], if it is that long.
+    whole: Option<String>,
     position: i64,
     bytes: Range<usize>,
 }
@@ -141,15 +143,11 @@ impl Highlighter {
         document: &[u8],
     ) -> Result<Vec<Document>> {
         let mut strings: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        each_string(
-            RawBsonRef::Document(RawDocument::from_bytes(document).map_err(unreadable)?),
-            &mut String::new(),
-            &mut |path, text| {
-                if self.variants(highlight, path).next().is_some() {
-                    strings.entry(path.to_owned()).or_default().push(text);
-                }
-            },
-        )?;
+        each_string(document, &mut |path, text| {
+            if self.variants(highlight, path).next().is_some() {
+                strings.entry(path.to_owned()).or_default().push(text);
+            }
+        })?;
         let mut found = Vec::new();
         for (path, texts) in strings {
             let variants = Vec::from_iter(self.variants(highlight, &path));
@@ -232,6 +230,7 @@ fn words(
         let term = grams.map_or_else(|| shortened(token.term), |grams| grams.folded(token.term));
         words.push(Word {
             term: term.into_owned(),
+            whole: is_too_long(token.term).then(|| token.term.to_owned()),
             position: token.position.into(),
             bytes: token.start..token.end,
         });
@@ -253,7 +252,8 @@ impl Mark {
         let (slots, slop) = match self {
             Self::Words(slots, slop) => (slots, i64::from(*slop)),
             Self::Pattern(pattern) => {
-                return Ok(words.iter().filter(|word| pattern.matches(&word.term)).collect());
+                let fits = |word: &&Word| pattern.matches(word.whole.as_ref().unwrap_or(&word.term));
+                return Ok(words.iter().filter(fits).collect());
             }
             Self::Range(lower, upper) => {
                 let range = (lower.clone(), upper.clone());
@@ -301,37 +301,6 @@ fn start_of(text: &str, characters: usize) -> &str {
     let Some((limit, _)) = text.char_indices().nth(characters) else { return text };
     let bounds = text.split_word_bound_indices().map(|(start, _)| start);
     &text[..bounds.take_while(|start| *start <= limit).last().unwrap_or(0)]
-}
-
-/// Passes each string within `value` to `take`, with its dotted path.
-fn each_string<'d>(
-    value: RawBsonRef<'d>,
-    path: &mut String,
-    take: &mut dyn FnMut(&str, &'d str),
-) -> Result<()> {
-    match value {
-        RawBsonRef::String(text) => take(path, text),
-        RawBsonRef::Array(array) => {
-            for element in array.iter_elements() {
-                element
-                    .map_err(unreadable)?
-                    .value()
-                    .map_or(Ok(()), |value| each_string(value, path, take))?;
-            }
-        }
-        RawBsonRef::Document(document) => {
-            let length = path.len();
-            for element in document.iter_elements() {
-                let element = element.map_err(unreadable)?;
-                path.extend((length > 0).then_some('.'));
-                path.push_str(element.key().as_str());
-                element.value().map_or(Ok(()), |value| each_string(value, path, take))?;
-                path.truncate(length);
-            }
-        }
-        _ => {}
-    }
-    Ok(())
 }
 
 /// The sentences of `text` that have `hits`. A hit that spans several sentences joins them. The field has `start` characters before

@@ -11,6 +11,7 @@
 //! | `search`, `order` | the first matches of an order, in growing rounds |
 //! | `facets` | counts of the matches by their values |
 //! | `highlight` | the passages of a document that have matched |
+//! | `strings` | the strings of a document, for highlights and for patterns on long terms |
 
 mod bm25;
 mod boolean;
@@ -29,6 +30,7 @@ mod region;
 mod score;
 mod scorer;
 mod search;
+mod strings;
 mod synonyms;
 mod wordings;
 

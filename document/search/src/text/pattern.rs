@@ -97,6 +97,11 @@ impl Pattern {
             Matcher::Regex(regex) => regex.is_match(term),
         }
     }
+
+    /// Whether every term that begins with `start` matches. False if that is unknown.
+    pub fn matches_all_after(&self, start: &str) -> bool {
+        matches!(&self.matcher, Matcher::Pieces(pieces) if pieces.ends_with(&[Piece::Many]) && fits(pieces, start))
+    }
 }
 
 fn fits(mut pieces: &[Piece], term: &str) -> bool {

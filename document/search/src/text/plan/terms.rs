@@ -5,18 +5,19 @@ use std::{borrow::Cow, ops::Bound};
 use super::Planner;
 use crate::{
     Step,
-    analysis::lower_case,
+    analysis::{Analyzer, lower_case},
     definition::Mapping,
     error::{Result, invalid_query},
     keys::{self, Role},
-    postings::Union,
+    postings::{Head, Union},
     text::{
         highlight::Mark,
         operator::Path,
         pattern::{Pattern, Syntax},
         scorer::{Boxed, Listed},
+        strings::Origin,
     },
-    value::{ValueType, term_of_string, without_hash},
+    value::{ValueType, is_too_long, term_of_string, without_hash},
 };
 
 impl<'s> Planner<'s> {
@@ -47,9 +48,11 @@ impl<'s> Planner<'s> {
                 .into());
             }
             let field = keys::field(self.scope, &path, Role::Words, &words.variant);
+            let origin =
+                Origin { scope: self.scope, path: &path, analyzer: &words.analyzer, lowers_strings: false };
             for pattern in patterns {
                 let pattern = Pattern::parse(syntax, pattern, &|text| words.search_analyzer.normalize(text))?;
-                self.add_matching(&field, &pattern, &mut union)?;
+                self.add_matching(&field, &origin, &pattern, &mut union)?;
                 self.mark(&field, || Mark::Pattern(pattern));
             }
         }
@@ -64,28 +67,65 @@ impl<'s> Planner<'s> {
                 continue;
             }
             let strings = keys::list(&keys::field(self.scope, &path, Role::Values, ""), &term_of_string(""));
+            let origin = Origin {
+                scope: self.scope,
+                path: &path,
+                analyzer: &Analyzer::Keyword,
+                lowers_strings: mapping.lowers_strings,
+            };
             for pattern in patterns {
                 let pattern = Pattern::parse(syntax, pattern, &|text| match mapping.lowers_strings {
                     true => lower_case(text),
                     false => Cow::Borrowed(text),
                 })?;
-                self.add_matching(&strings, &pattern, &mut union)?;
+                self.add_matching(&strings, &origin, &pattern, &mut union)?;
             }
         }
         Ok(Listed::boxed(union.finish(), score))
     }
 
     /// Adds the lists whose names are `lead` and a term that matches `pattern`.
-    fn add_matching(&mut self, lead: &[u8], pattern: &Pattern, union: &mut Union<'_>) -> Result<()> {
+    fn add_matching(
+        &mut self,
+        lead: &[u8],
+        origin: &Origin<'_>,
+        pattern: &Pattern,
+        union: &mut Union<'_>,
+    ) -> Result<()> {
         self.count_clause()?;
         let all = keys::key(keys::HEADS, lead);
         let start = [&all[..], pattern.prefix.as_bytes()].concat();
         self.store.scan(&start..&keys::after_prefix(&start), false, &mut |key, head| {
-            if pattern.matches(without_hash(&String::from_utf8_lossy(&key[all.len()..]))) {
+            let term = String::from_utf8_lossy(&key[all.len()..]);
+            let is_match = match is_too_long(&term) {
+                true => self.matches_long_term(origin, pattern, &term, &key[1..], head)?,
+                false => pattern.matches(&term),
+            };
+            if is_match {
                 union.add_head(key, head)?;
             }
             Ok(Step::Next)
         })
+    }
+
+    /// Whether `pattern` matches a term of which the index has `stored` only the start and a hash. All documents in the term's `list`
+    /// have the same whole term, so one of those documents is read.
+    fn matches_long_term(
+        &self,
+        origin: &Origin<'_>,
+        pattern: &Pattern,
+        stored: &str,
+        list: &[u8],
+        head: &[u8],
+    ) -> Result<bool> {
+        let start = without_hash(stored);
+        if pattern.matches_all_after(start) {
+            return Ok(true);
+        }
+        let mut last = None;
+        Head::decode(head)?.each_posting(self.store, list, &mut |number, _| last = Some(number))?;
+        let whole = last.map(|number| origin.whole_term(self.store, number, stored)).transpose()?.flatten();
+        Ok(pattern.matches(whole.as_deref().unwrap_or(start)))
     }
 
     /// The documents that have a word between two bounds.
