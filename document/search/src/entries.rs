@@ -443,7 +443,15 @@ impl<'d> Collector<'d> {
                 checked.as_ref().map_or(Break(()), |()| Continue(()))?;
             }
             // As in Lucene, further terms at a position don't make a field longer.
-            length += u32::from(last_position.replace(token.position) != Some(token.position));
+            // A shingle comes after later tokens, and the second format counts its position again.
+            let is_new = match format >= Format::Third {
+                true => last_position < Some(token.position),
+                false => last_position != Some(token.position),
+            };
+            if is_new {
+                length += 1;
+                last_position = Some(token.position);
+            }
             match grams {
                 Some(grams) => grams.each_term(token.term, &mut |gram| add(gram, token.position)),
                 None => add(token.term, token.position),

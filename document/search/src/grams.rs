@@ -56,7 +56,7 @@ impl GramsField {
         match (self.folds, self.format) {
             (false, _) => word.into(),
             (true, Format::First) => without_diacritics(word),
-            (true, Format::Second) => fold(word),
+            (true, Format::Second | Format::Third) => fold(word),
         }
     }
 

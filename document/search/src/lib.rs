@@ -66,6 +66,9 @@ pub enum Format {
     /// Text indexes have columns, Lucene's stemmers, fewer terms for `autocomplete`, and more types of fields. Large vector indexes have
     /// partitions.
     Second = 2,
+    /// The filter `shingle` keeps the single tokens, and `htmlStrip` keeps the content of CDATA sections. An index without these filters
+    /// has the entries of the second format.
+    Third = 3,
 }
 
 impl Format {
@@ -74,7 +77,7 @@ impl Format {
 
     /// The format with this number, if this program knows it.
     pub fn numbered(number: u32) -> Option<Self> {
-        [Self::First, Self::Second].into_iter().find(|format| *format as u32 == number)
+        [Self::First, Self::Second, Self::Third].into_iter().find(|format| *format as u32 == number)
     }
 }
 

@@ -94,7 +94,7 @@ impl Analyzers {
         let mut all = BTreeMap::from_iter(built_in.map(|(name, one)| (format!("lucene.{name}"), one)));
         Custom::count_patterns(custom)?;
         for specification in Custom::limited(custom)? {
-            let (name, analyzer) = Custom::parse(specification)?;
+            let (name, analyzer) = Custom::parse(format, specification)?;
             if all.insert(name.to_owned(), Analyzer::Custom(Arc::new(analyzer))).is_some() {
                 return Err(invalid_query(format!("the analyzer \"{name}\" is defined twice")));
             }
@@ -109,6 +109,11 @@ impl Analyzers {
             _ => 0,
         });
         each.sum()
+    }
+
+    /// Whether an analyzer makes other terms in the third format than in the second.
+    pub fn differ_in_third_format(&self) -> bool {
+        self.0.values().any(|one| matches!(one, Analyzer::Custom(custom) if custom.differs_in_third_format()))
     }
 
     /// The analyzer that an option names.

@@ -65,6 +65,8 @@ pub struct Definition {
     pub(crate) synonyms: Vec<SynonymSource>,
     stored_source: Option<StoredSource>,
     analyzer_bytes: usize,
+    /// Whether a custom analyzer has a filter that the third format has changed.
+    differs_in_third_format: bool,
 }
 
 /// How the values at one path are indexed.
@@ -146,6 +148,7 @@ impl Definition {
             synonyms: Vec::new(),
             stored_source: None,
             analyzer_bytes: 0,
+            differs_in_third_format: false,
         };
         let result = match kind {
             IndexKind::Text => text::parse(&mut parsed, definition),
@@ -182,7 +185,7 @@ impl Definition {
 
     /// Whether an index with `format` would have other entries.
     pub fn is_outdated_by(&self, format: Format) -> bool {
-        self.format < format
+        self.format < format && (self.format == Format::First || self.differs_in_third_format)
     }
 
     /// The fields of an encoded document that `storedSource` selects.

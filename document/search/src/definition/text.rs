@@ -70,6 +70,7 @@ pub fn parse(parsed: &mut Definition, definition: &Document) -> Parsed<()> {
     parsed.stored_source = StoredSource::parse(&options)?;
     let analyzers = Analyzers::parse(parsed.format, list("analyzers")?)?;
     parsed.analyzer_bytes = analyzers.resident_bytes();
+    parsed.differs_in_third_format = analyzers.differ_in_third_format();
     let mut parser = Parser {
         parsed,
         analyzers,

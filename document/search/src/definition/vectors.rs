@@ -21,7 +21,7 @@ pub fn parse(parsed: &mut Definition, definition: &Document) -> Parsed<()> {
     )?;
     match parsed.format {
         Format::First => options.refuse_unless_off(&["storedSource"])?,
-        Format::Second => parsed.stored_source = StoredSource::parse(&options)?,
+        Format::Second | Format::Third => parsed.stored_source = StoredSource::parse(&options)?,
     }
     options.integer("numPartitions", 1..=4)?;
     let fields = options.need("fields")?.as_array().ok_or_else(|| options.wrong("fields", "an array"))?;

@@ -6,13 +6,15 @@ use super::{Index, assert_matches, of_texts, on_t};
 use crate::{
     Format, IndexKind,
     analysis::{Analyzer, Analyzers},
+    counters::FieldTotals,
+    keys::{self, ROOT, Role},
     options::Options,
 };
 
 fn named(name: &str, custom: &[Bson]) -> Analyzer {
     let given = doc! { "analyzer": name };
     let options = Options::of("a test", &given, &["analyzer"]).unwrap();
-    Analyzers::parse(Format::LATEST, custom).unwrap().named_by(&options, "analyzer").unwrap().unwrap()
+    Analyzers::parse(Format::Third, custom).unwrap().named_by(&options, "analyzer").unwrap().unwrap()
 }
 
 /// The positions with `|` between them, and the terms of one position with `/`.
@@ -116,7 +118,11 @@ fn token_filters_change_tokens() {
             "a12",
             "a1x$2",
         ),
-        (bson!([{ "type": "shingle", "minShingleSize": 2, "maxShingleSize": 3 }]), "a b c", "a b/a b c|b c"),
+        (
+            bson!([{ "type": "shingle", "minShingleSize": 2, "maxShingleSize": 3 }]),
+            "a b c",
+            "a/a b/a b c|b/b c|c",
+        ),
         (
             bson!([{ "type": "wordDelimiterGraph" }, { "type": "flattenGraph" }]),
             "Wi-Fi's PowerShot500 x",
@@ -140,6 +146,11 @@ fn character_filters_change_the_text_and_keep_its_offsets() {
     let html = "<P title='a>b'>Caf&eacute; <b>bo</b>ld</p>x<script>if (a < b) c</script><!-- no --> 1 < 2";
     for (filter, text, expected) in [
         (bson!({ "type": "htmlStrip" }), html, "Café=Caf&eacute;|bold=bo</b>ld|x=x|1=1|2=2"),
+        (
+            bson!({ "type": "htmlStrip" }),
+            "<title><![CDATA[news]]></title><![CDATA[a > <i> &lt;]]> b<![CDATA[]]>c <![CDATA[open",
+            "news=news|a=a|i=i|lt=lt|bc=b<![CDATA[]]>c|open=open",
+        ),
         (
             bson!({ "type": "mapping", "mappings": { "-": "", "&": " and " } }),
             "1-2 a&b",
@@ -167,4 +178,54 @@ fn filters_that_multiply_each_other_leave_a_document_out() {
     let index =
         Index::new(IndexKind::Text, definition).with([doc! { "t": "a".repeat(200) }, doc! { "t": "ab" }]);
     assert_eq!((index.totals().documents, index.totals().unfit), (2, 1));
+}
+
+/// An index of `texts` at the path `t`, which have the custom `analyzer`. Queries are split at white space.
+fn with_analyzer(format: Format, analyzer: &Bson, texts: &[&str]) -> Index {
+    let field = doc! { "type": "string", "analyzer": "own", "searchAnalyzer": "lucene.whitespace" };
+    let definition = doc! { "analyzers": [analyzer], "mappings": { "fields": { "t": field } } };
+    Index::with_format(IndexKind::Text, format, definition).with(texts.iter().map(|text| doc! { "t": text }))
+}
+
+#[test]
+fn shingles_keep_the_single_tokens_from_the_third_format_on() {
+    let filters = bson!([
+        { "type": "shingle", "minShingleSize": 2, "maxShingleSize": 3 },
+        { "type": "edgeGram", "minGram": 2, "maxGram": 15 },
+    ]);
+    let analyzer = custom(bson!([]), doc! { "type": "whitespace" }, filters);
+    let [second, third] = [Format::Second, Format::Third]
+        .map(|format| with_analyzer(format, &analyzer, &["pat@example.com", "write to our pat@example.com"]));
+    assert_matches(&second, &[(on_t("text", "pat@ex", doc! {}), &[])]);
+    assert_matches(&third, &[(on_t("text", "pat@ex", doc! {}), &[0, 1])]);
+    let totals = FieldTotals::read(&third.keys, &keys::field(ROOT, "t", Role::Words, "")).unwrap();
+    assert_eq!(totals.words, 5, "shingles make no field longer");
+    assert!(
+        second.definition.is_outdated_by(Format::Third) && !third.definition.is_outdated_by(Format::Third)
+    );
+}
+
+#[test]
+fn cdata_is_text_from_the_third_format_on() {
+    let analyzer = custom(bson!([{ "type": "htmlStrip" }]), doc! { "type": "standard" }, bson!([]));
+    let [second, third] = [Format::Second, Format::Third]
+        .map(|format| with_analyzer(format, &analyzer, &["<title><![CDATA[news]]></title>"]));
+    assert_matches(&second, &[(on_t("text", "news", doc! {}), &[])]);
+    assert_matches(&third, &[(on_t("text", "news", doc! {}), &[0])]);
+    assert!(
+        second.definition.is_outdated_by(Format::Third) && !second.definition.is_outdated_by(Format::Second)
+    );
+}
+
+#[test]
+fn the_third_format_changes_no_index_with_other_filters() {
+    let filters = bson!([
+        { "type": "wordDelimiterGraph", "delimiterOptions": { "preserveOriginal": true, "concatenateAll": true } },
+        { "type": "nGram", "minGram": 2, "maxGram": 3 },
+    ]);
+    let analyzer = custom(bson!([]), doc! { "type": "whitespace" }, filters);
+    let [second, third] =
+        [Format::Second, Format::Third].map(|format| with_analyzer(format, &analyzer, &["a Wi-Fi-6 router"]));
+    assert_eq!(second.keys.values, third.keys.values);
+    assert!(!second.definition.is_outdated_by(Format::Third));
 }

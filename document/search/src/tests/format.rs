@@ -64,8 +64,11 @@ fn stored_indexes_with_custom_analyzers_keep_their_meaning() {
     };
     let texts = characters.chunks(9000).map(String::from_iter).chain([prose.to_owned()]);
     let document = |text| doc! { "t": text, "at": { "type": "Point", "coordinates": [1, 2] }, "parts": [{ "a": 1 }, { "a": "b" }] };
-    let index =
-        Index::new(IndexKind::Text, doc! { "analyzers": analyzers, "mappings": { "fields": fields } })
-            .with(texts.map(document));
+    let index = Index::with_format(
+        IndexKind::Text,
+        Format::Second,
+        doc! { "analyzers": analyzers, "mappings": { "fields": fields } },
+    )
+    .with(texts.map(document));
     assert_eq!((index.totals().unfit, fingerprint(&index)), (0, 15_436_477_614_275_472_418));
 }

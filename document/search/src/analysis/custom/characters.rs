@@ -14,7 +14,7 @@ use icu_casemap::CaseMapper;
 use icu_normalizer::ComposingNormalizer;
 
 use super::{options_of, type_of};
-use crate::{analysis::lower_case, error::invalid_query, options::Parsed};
+use crate::{Format, analysis::lower_case, error::invalid_query, options::Parsed};
 
 /// A filtered text may be this many bytes longer than twice the original.
 const MAX_GROWTH: usize = 1 << 16;
@@ -26,9 +26,18 @@ const MAX_ENTITY_BYTES: usize = 40;
 const INLINE_TAGS: &str = "a abbr acronym b basefont bdo big cite code dfn em font i img input kbd label mark q s samp \
     select small span strike strong sub sup textarea tt u var";
 
+/// The start and the end of a CDATA section.
+const CDATA_START: &str = "<![CDATA[";
+const CDATA_END: &str = "]]>";
+
 pub enum CharacterFilter {
-    /// Removes HTML, except for the tags with these names in lower case.
-    Html(Vec<String>),
+    /// Removes HTML.
+    Html {
+        /// The names of the tags that stay, in lower case.
+        kept_tags: Vec<String>,
+        /// Whether the content of a CDATA section is text. The second format takes the section for markup.
+        keeps_cdata: bool,
+    },
     /// Unicode's NFKC, with folded case.
     Normalize,
     /// Replaces each pattern with the text at its place in the list.
@@ -52,7 +61,7 @@ struct Edit {
 type Replace<'r> = &'r mut dyn FnMut(Range<usize>, &str) -> ControlFlow<()>;
 
 impl CharacterFilter {
-    pub fn parse(specification: &Bson) -> Parsed<Self> {
+    pub fn parse(format: Format, specification: &Bson) -> Parsed<Self> {
         let name = type_of("a character filter", specification)?;
         let options = |known| options_of(&format!("the character filter {name}"), specification, known);
         let replace = |pairs: Vec<(&str, &str)>| {
@@ -71,7 +80,8 @@ impl CharacterFilter {
         match name {
             "htmlStrip" => {
                 let tags = options(&["ignoredTags"])?.strings("ignoredTags")?;
-                Ok(Self::Html(tags.iter().map(|tag| tag.to_ascii_lowercase()).collect()))
+                let kept_tags = tags.iter().map(|tag| tag.to_ascii_lowercase()).collect();
+                Ok(Self::Html { kept_tags, keeps_cdata: format >= Format::Third })
             }
             "icuNormalize" => options(&[]).map(|_| Self::Normalize),
             "persian" => options(&[]).and_then(|_| replace(vec![("\u{200c}", " ")])),
@@ -92,7 +102,7 @@ impl CharacterFilter {
 
     fn find_edits(&self, text: &str, replace: Replace<'_>) -> ControlFlow<()> {
         match self {
-            Self::Html(kept_tags) => strip_html(text, kept_tags, replace),
+            Self::Html { kept_tags, keeps_cdata } => strip_html(text, kept_tags, *keeps_cdata, replace),
             Self::Normalize => {
                 let mut start = 0;
                 text.split_inclusive(' ').try_for_each(|word| {
@@ -169,7 +179,7 @@ impl<'t> Filtered<'t> {
 }
 
 /// Removes tags, comments, scripts and styles, and decodes entities.
-fn strip_html(text: &str, kept_tags: &[String], replace: Replace<'_>) -> ControlFlow<()> {
+fn strip_html(text: &str, kept_tags: &[String], keeps_cdata: bool, replace: Replace<'_>) -> ControlFlow<()> {
     let last_close = text.rfind('>').unwrap_or(0);
     let mut next = 0;
     while let Some(start) = text[next..].find(['<', '&']).map(|distance| next + distance) {
@@ -186,6 +196,13 @@ fn strip_html(text: &str, kept_tags: &[String], replace: Replace<'_>) -> Control
                     &html_escape::decode_html_entities(&rest[..=end]).replace('\u{a0}', " "),
                 )?;
             }
+        } else if keeps_cdata && rest.starts_with(CDATA_START) {
+            // The content has no tags and no entities. A section that is never closed reaches to the end.
+            let content = start + CDATA_START.len();
+            replace(start..content, "")?;
+            let Some(length) = text[content..].find(CDATA_END) else { break };
+            next = content + length + CDATA_END.len();
+            replace(content + length..next, "")?;
         } else if let Some((name, length)) = (start < last_close).then(|| markup(rest)).flatten() {
             next = start + length;
             let is_inline =

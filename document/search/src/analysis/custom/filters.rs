@@ -59,8 +59,12 @@ pub enum TokenFilter {
         replacement: String,
         most: usize,
     },
-    /// Joins so many neighbouring tokens.
-    Shingles(RangeInclusive<usize>),
+    /// Joins neighbouring tokens.
+    Shingles {
+        sizes: RangeInclusive<usize>,
+        /// Whether each token also passes by itself, as in Lucene. The second format drops the single tokens.
+        keeps_tokens: bool,
+    },
     Delimiters(Delimiters),
 }
 
@@ -75,7 +79,7 @@ pub struct Memory {
 
 impl TokenFilter {
     /// Parses the filters of an analyzer.
-    pub fn parse_all(specifications: &[Bson]) -> Parsed<Vec<Self>> {
+    pub fn parse_all(format: Format, specifications: &[Bson]) -> Parsed<Vec<Self>> {
         let mut filters = Vec::new();
         let mut keeps_unstemmed = false;
         for specification in specifications {
@@ -85,13 +89,13 @@ impl TokenFilter {
                 options_of(&format!("the token filter {name}"), specification, &[])?;
                 keeps_unstemmed |= name == "keywordRepeat";
             } else {
-                filters.push(Self::parse(name, specification, keeps_unstemmed)?);
+                filters.push(Self::parse(format, name, specification, keeps_unstemmed)?);
             }
         }
         Ok(filters)
     }
 
-    fn parse(name: &str, specification: &Bson, keeps_unstemmed: bool) -> Parsed<Self> {
+    fn parse(format: Format, name: &str, specification: &Bson, keeps_unstemmed: bool) -> Parsed<Self> {
         let known: &[&str] = match name {
             "asciiFolding" => &["originalTokens"],
             "icuNormalizer" => &["normalizationForm"],
@@ -153,7 +157,8 @@ impl TokenFilter {
                 let size =
                     |option, least| options.required(option, options.integer(option, least..=MAX_SHINGLE)?);
                 let least = size("minShingleSize", 2)?;
-                Self::Shingles(least as usize..=size("maxShingleSize", least)? as usize)
+                let sizes = least as usize..=size("maxShingleSize", least)? as usize;
+                Self::Shingles { sizes, keeps_tokens: format >= Format::Third }
             }
             _ => Self::Delimiters(Delimiters::parse(options)?),
         })
@@ -191,7 +196,10 @@ impl TokenFilter {
             Self::Replace { pattern, replacement, most } => {
                 (replaced(term, pattern, replacement, *most, work)?.into(), false)
             }
-            Self::Shingles(sizes) => return shingles(sizes, &mut memory.recent, token, take),
+            Self::Shingles { sizes, keeps_tokens } => {
+                shingles(sizes, &mut memory.recent, token, take)?;
+                return if *keeps_tokens { take(token) } else { Continue(()) };
+            }
             Self::Delimiters(delimiters) => {
                 return delimiters.apply(&mut memory.added_positions, token, take);
             }

@@ -22,6 +22,7 @@ use self::{
 };
 use super::{Take, Token};
 use crate::{
+    Format,
     error::invalid_query,
     options::{Options, Parsed, document, one_or_many},
 };
@@ -68,8 +69,8 @@ impl Custom {
         }
     }
 
-    /// Returns the name and the analyzer of one element of `analyzers`.
-    pub fn parse(specification: &Bson) -> Parsed<(&str, Self)> {
+    /// Returns the name and the analyzer of one element of `analyzers`, for an index with `format`.
+    pub fn parse(format: Format, specification: &Bson) -> Parsed<(&str, Self)> {
         let known = ["name", "charFilters", "tokenizer", "tokenFilters"];
         let options = Options::new("a custom analyzer", specification, &known)?;
         let name = options.required("name", options.string("name")?)?;
@@ -81,10 +82,10 @@ impl Custom {
         let analyzer = Self {
             character_filters: parts("charFilters")?
                 .iter()
-                .map(CharacterFilter::parse)
+                .map(|filter| CharacterFilter::parse(format, filter))
                 .collect::<Parsed<_>>()?,
             tokenizer: Tokenizer::parse(options.need("tokenizer")?)?,
-            token_filters: TokenFilter::parse_all(parts("tokenFilters")?)?,
+            token_filters: TokenFilter::parse_all(format, parts("tokenFilters")?)?,
             specification_bytes: document("a custom analyzer", specification)?
                 .to_vec()
                 .map_or(0, |bytes| bytes.len()),
@@ -136,9 +137,15 @@ impl Custom {
     /// Applies the filters that change single characters, to a part of a pattern or to a bound.
     pub fn normalize(&self, text: &str) -> String {
         let filters =
-            self.character_filters.iter().filter(|filter| !matches!(filter, CharacterFilter::Html(_)));
+            self.character_filters.iter().filter(|filter| !matches!(filter, CharacterFilter::Html { .. }));
         let text = Filtered::of(text, filters).continue_value().map_or(text.into(), |filtered| filtered.text);
         self.token_filters.iter().fold(text.into_owned(), |text, filter| filter.normalize(&text).into_owned())
+    }
+
+    /// Whether the analyzer makes other terms in the third format than in the second.
+    pub fn differs_in_third_format(&self) -> bool {
+        self.character_filters.iter().any(|filter| matches!(filter, CharacterFilter::Html { .. }))
+            || self.token_filters.iter().any(|filter| matches!(filter, TokenFilter::Shingles { .. }))
     }
 
     pub fn keeps_whole_texts(&self) -> bool {
