@@ -66,8 +66,8 @@ pub enum Format {
     /// Text indexes have columns, Lucene's stemmers, fewer terms for `autocomplete`, and more types of fields. Large vector indexes have
     /// partitions.
     Second = 2,
-    /// The filter `shingle` keeps the single tokens, and `htmlStrip` keeps the content of CDATA sections. An index without these filters
-    /// has the entries of the second format.
+    /// The filter `shingle` keeps the single tokens, `htmlStrip` keeps the content of CDATA sections, and `wordDelimiterGraph` keeps a
+    /// joined form that equals its token. An index without these filters has the entries of the second format.
     Third = 3,
 }
 

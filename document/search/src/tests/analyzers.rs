@@ -218,6 +218,17 @@ fn cdata_is_text_from_the_third_format_on() {
 }
 
 #[test]
+fn a_joined_form_can_equal_its_token_from_the_third_format_on() {
+    let filter = bson!({ "type": "wordDelimiterGraph", "delimiterOptions": { "concatenateWords": true } });
+    let analyzer = custom(bson!([]), doc! { "type": "whitespace" }, bson!([filter]));
+    let [second, third] = [Format::Second, Format::Third]
+        .map(|format| with_analyzer(format, &analyzer, &["PowerShot", "Power-Shot"]));
+    assert_matches(&second, &[(on_t("text", "PowerShot", doc! {}), &[1])]);
+    assert_matches(&third, &[(on_t("text", "PowerShot", doc! {}), &[0, 1])]);
+    assert!(second.definition.is_outdated_by(Format::Third));
+}
+
+#[test]
 fn the_third_format_changes_no_index_with_other_filters() {
     let filters = bson!([
         { "type": "wordDelimiterGraph", "delimiterOptions": { "preserveOriginal": true, "concatenateAll": true } },

@@ -11,6 +11,7 @@ use std::{
 use icu_properties::props::{GeneralCategory, GeneralCategoryGroup};
 
 use crate::{
+    Format,
     analysis::{Take, Token, languages::without_possessive, lower_case, unicode::category},
     options::{Options, Parsed},
 };
@@ -25,6 +26,8 @@ pub struct Delimiters {
     joins_numbers: bool,
     joins_all: bool,
     keeps_original: bool,
+    /// Whether a joined form is dropped if it equals its token, as "PowerShot" does. Only the second format drops such a form.
+    drops_unchanged_joins: bool,
     splits_at_case: bool,
     splits_at_numbers: bool,
     drops_possessives: bool,
@@ -48,7 +51,7 @@ struct Part {
 }
 
 impl Delimiters {
-    pub fn parse(options: &Options<'_>) -> Parsed<Self> {
+    pub fn parse(format: Format, options: &Options<'_>) -> Parsed<Self> {
         let known = [
             "generateWordParts",
             "generateNumberParts",
@@ -77,6 +80,7 @@ impl Delimiters {
             joins_numbers: flag("concatenateNumbers", false)?,
             joins_all: flag("concatenateAll", false)?,
             keeps_original: flag("preserveOriginal", false)?,
+            drops_unchanged_joins: format < Format::Third,
             splits_at_case: flag("splitOnCaseChange", true)?,
             splits_at_numbers: flag("splitOnNumerics", true)?,
             drops_possessives: flag("stemEnglishPossessive", true)?,
@@ -88,6 +92,11 @@ impl Delimiters {
         })
     }
 
+    /// Whether the filter makes other terms in the third format than in the second.
+    pub fn differs_in_third_format(&self) -> bool {
+        !self.keeps_original && (self.joins_words || self.joins_numbers || self.joins_all)
+    }
+
     /// Passes the parts of `token` to `take`. Each part has a position, so later tokens move by the `added_positions`.
     pub fn apply(&self, added_positions: &mut u32, token: Token<'_>, take: Take<'_>) -> ControlFlow<()> {
         let term = token.term;
@@ -97,7 +106,9 @@ impl Delimiters {
             return take(whole);
         }
         let parts = self.parts(if self.drops_possessives { without_possessive(term) } else { term });
-        if self.keeps_original || matches!(&parts[..], [only] if only.bytes.len() == term.len()) {
+        let gives_whole =
+            self.keeps_original || matches!(&parts[..], [only] if only.bytes.len() == term.len());
+        if gives_whole {
             take(Token { width: parts.len().max(1) as u32, ..whole })?;
         }
         let mut join = |first: usize, run: &[Part]| {
@@ -114,7 +125,8 @@ impl Delimiters {
             {
                 (part.start, part.end) = (token.start + first.bytes.start, token.start + last.bytes.end);
             }
-            if joined.is_empty() || joined == term { Continue(()) } else { take(part) }
+            let is_dropped = joined == term && (gives_whole || self.drops_unchanged_joins);
+            if joined.is_empty() || is_dropped { Continue(()) } else { take(part) }
         };
         if self.joins_all {
             join(0, &parts)?;

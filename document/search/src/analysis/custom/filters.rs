@@ -160,7 +160,7 @@ impl TokenFilter {
                 let sizes = least as usize..=size("maxShingleSize", least)? as usize;
                 Self::Shingles { sizes, keeps_tokens: format >= Format::Third }
             }
-            _ => Self::Delimiters(Delimiters::parse(options)?),
+            _ => Self::Delimiters(Delimiters::parse(format, options)?),
         })
     }
 

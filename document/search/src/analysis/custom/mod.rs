@@ -145,7 +145,10 @@ impl Custom {
     /// Whether the analyzer makes other terms in the third format than in the second.
     pub fn differs_in_third_format(&self) -> bool {
         self.character_filters.iter().any(|filter| matches!(filter, CharacterFilter::Html { .. }))
-            || self.token_filters.iter().any(|filter| matches!(filter, TokenFilter::Shingles { .. }))
+            || self.token_filters.iter().any(|filter| match filter {
+                TokenFilter::Delimiters(delimiters) => delimiters.differs_in_third_format(),
+                other => matches!(other, TokenFilter::Shingles { .. }),
+            })
     }
 
     pub fn keeps_whole_texts(&self) -> bool {
