@@ -73,7 +73,7 @@ pub enum Format {
 
 impl Format {
     /// The format of new indexes, unless a member runs an earlier release.
-    pub const LATEST: Self = Self::Second;
+    pub const LATEST: Self = Self::Third;
 
     /// The format with this number, if this program knows it.
     pub fn numbered(number: u32) -> Option<Self> {

@@ -58,9 +58,7 @@ pub trait Store: Sync {
     ///
     /// # Errors
     /// The store fails.
-    fn document(&self, _record_key: &[u8]) -> Result<Option<Vec<u8>>> {
-        Ok(None)
-    }
+    fn document(&self, record_key: &[u8]) -> Result<Option<Vec<u8>>>;
 
     /// Called regularly during long work, so that the store can slow it down or end it.
     ///

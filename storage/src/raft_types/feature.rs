@@ -39,6 +39,8 @@ pub enum Feature {
     DetachedPrivileges,
     /// A new store of backups gets an id, which is a part of the id of its place in the ledger.
     StoreIds,
+    /// New search indexes have the third format of their entries.
+    ThirdSearchFormat,
 }
 
 impl Feature {
@@ -50,7 +52,7 @@ impl Feature {
             Self::Tenants | Self::ClusterClock | Self::OwnTokens => 12,
             Self::TenantLifecycle => 13,
             Self::DetachedCustomData | Self::SecondSearchFormat => 14,
-            Self::DetachedPrivileges | Self::StoreIds => 15,
+            Self::DetachedPrivileges | Self::StoreIds | Self::ThirdSearchFormat => 15,
         }
     }
 }

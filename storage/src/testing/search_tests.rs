@@ -18,7 +18,7 @@ use super::{
     read_tests::drain,
 };
 use crate::{
-    FEATURE,
+    FEATURE, Features,
     engine::{AggregateQuery, Cancel},
     instance::Key,
 };
@@ -186,7 +186,7 @@ fn an_index_of_release_0_3_serves_until_it_is_built_again_in_the_new_format() {
     texts.node.feature = 13;
     texts.define(SearchIndexChange::Create, "default", "lucene.french");
     build_all(&mut texts.node, 0);
-    let next_rebuild = |texts: &Texts| texts.node.engine.catalogs().next_rebuild();
+    let next_rebuild = |texts: &Texts| texts.node.engine.catalogs().next_rebuild(Features::OWN);
 
     texts.node.feature = FEATURE;
     let rebuild = next_rebuild(&texts).unwrap();
@@ -230,7 +230,7 @@ fn a_large_vector_index_of_release_0_3_serves_until_it_has_partitions() {
     let flat_keys = texts.index_keys();
 
     texts.node.feature = FEATURE;
-    let rebuild = texts.node.engine.catalogs().next_rebuild().unwrap();
+    let rebuild = texts.node.engine.catalogs().next_rebuild(Features::OWN).unwrap();
     texts.node.run(Action::BuildIndex(rebuild));
     assert_serves(&texts, "BUILDING");
     build_all(&mut texts.node, 0);
@@ -359,4 +359,36 @@ fn the_custom_analyzers_of_a_database_have_a_limit_of_memory() {
 fn each_planted_bug_fails_its_test() {
     assert_found(Bug::SearchBuildCountsTwice, "a_build_under_writes_has_each_document_once");
     assert_found(Bug::SearchCountsRefused, "a_refused_document_is_not_counted");
+}
+
+#[test]
+fn an_index_with_shingles_is_built_again_once_the_third_format_is_in_force() {
+    let mut texts = Texts::new(&[doc! { "_id": 1, "text": "fox" }]);
+    let filter = doc! { "type": "shingle", "minShingleSize": 2, "maxShingleSize": 3 };
+    let pairs = doc! { "name": "pairs", "tokenizer": { "type": "whitespace" }, "tokenFilters": [filter] };
+    let definition = doc! { "analyzer": "pairs", "analyzers": [pairs], "mappings": { "dynamic": true } };
+    texts.node.feature = 14;
+    assert_eq!(texts.try_define(SearchIndexChange::Create, "default", &definition).error, None);
+    assert_eq!(texts.search("default", "fox").unwrap().len(), 0);
+    assert_eq!(texts.node.engine.catalogs().next_rebuild(Features::PREVIOUS), None);
+
+    texts.node.feature = FEATURE;
+    let rebuild = texts.node.engine.catalogs().next_rebuild(Features::OWN).unwrap();
+    texts.node.run(Action::BuildIndex(rebuild));
+    build_all(&mut texts.node, 0);
+    assert_eq!(texts.search("default", "fox").unwrap().len(), 1);
+}
+
+#[test]
+fn a_wildcard_sees_the_end_of_a_long_token() {
+    let mut texts = Texts::new(&[doc! { "_id": 1, "file": "a".repeat(1100) + ".pdf" }]);
+    let definition = doc! { "mappings": { "fields": { "file": { "type": "token" } } } };
+    assert_eq!(texts.try_define(SearchIndexChange::Create, "default", &definition).error, None);
+    let found = |pattern: &str| {
+        texts
+            .aggregate(vec![doc! { "$search": { "wildcard": { "path": "file", "query": pattern } } }])
+            .unwrap()
+            .len()
+    };
+    assert_eq!([found("*.pdf"), found("*a")], [1, 0]);
 }

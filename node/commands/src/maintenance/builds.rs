@@ -61,9 +61,11 @@ impl Builder {
         let mut series =
             self.series.take().unwrap_or(Series { last_index, others_wrote: None, is_alone: false });
         let idle = Next::After(poll_interval(serving));
+        // Rebuilds use only formats that all members know.
+        let features = serving.features();
         let due = with_engine(serving, move |engine| {
             let catalogs = engine.catalogs();
-            Ok(catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild()))
+            Ok(catalogs.next_build_stretch().or_else(|| catalogs.next_rebuild(features)))
         });
         let Some(mut stretch) = due.await? else { return Ok(idle) };
         let began = Instant::now();
@@ -87,25 +89,27 @@ impl Builder {
 /// Proposes the step `stretch`. If the tenant's quota has no room for that step, nor for a short step after a flush, ends the build with
 /// the quota's error instead.
 async fn propose_within_quota(serving: &Serving, stretch: BuildIndex) -> Result<CommandResult, JobError> {
-    let propose =
+    let unless_refused =
         async |stretch| match propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
-            Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::TenantQuotaExceeded => {
-                Ok(Err(refusal))
-            }
-            proposed => proposed.map(Ok),
+            Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::TenantQuotaExceeded => Ok(None),
+            proposed => proposed.map(Some),
         };
-    if let Ok(result) = propose(stretch.clone()).await? {
+    if let Some(result) = unless_refused(stretch).await? {
         return Ok(result);
     }
-    let database = DatabaseId(stretch.database_id);
-    with_engine(serving, move |engine| engine.tenants().flush_for_quota(database)).await?;
-    let short = BuildIndex { max_documents: 0, max_bytes: SHORT_STEP_BYTES, ..stretch };
-    let refusal = match propose(short.clone()).await? {
-        Ok(result) => return Ok(result),
-        Err(refusal) => refusal,
-    };
-    let failure = BuildIndex { failure: Some(refusal.message), ..short };
-    Ok(propose_system(serving, Action::BuildIndex(failure), ENTRY_LIMIT).await?)
+    with_engine(serving, move |engine| engine.tenants().flush_for_quota(DatabaseId(stretch.database_id)))
+        .await?;
+    if let Some(result) =
+        unless_refused(BuildIndex { max_documents: 0, max_bytes: SHORT_STEP_BYTES, ..stretch }).await?
+    {
+        return Ok(result);
+    }
+    Ok(propose_system(
+        serving,
+        Action::BuildIndex(BuildIndex { exceeds_quota: true, ..stretch }),
+        ENTRY_LIMIT,
+    )
+    .await?)
 }
 
 /// A build that a client waits for.

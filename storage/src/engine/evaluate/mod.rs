@@ -51,6 +51,7 @@ pub use self::{
     position::is_in_index,
     rebase::{check_unchanged, rebase},
     refusal::{refused, write_conflict},
+    search_indexes::search_format,
     worklist::Worklist,
 };
 use super::state::{Changes, State};

@@ -38,7 +38,13 @@ const FIRST_STEP: StepLimits = StepLimits { documents: 1000, bytes: 2 << 20 };
 
 /// The format of the search indexes that a command with `features` builds.
 pub fn search_format(features: Features) -> Format {
-    if features.has(Feature::SecondSearchFormat) { Format::Second } else { Format::First }
+    if features.has(Feature::ThirdSearchFormat) {
+        Format::Third
+    } else if features.has(Feature::SecondSearchFormat) {
+        Format::Second
+    } else {
+        Format::First
+    }
 }
 
 /// Begins to build `index` again in the latest format. It serves until that build is complete.

@@ -10,8 +10,10 @@ use coffer_search::Format;
 
 use super::Catalogs;
 use crate::{
+    Features,
     engine::{
         databases::Work,
+        evaluate::search_format,
         records::{TEMPORARY_PREFIX, expiries, overfull_collections},
     },
     error::StorageError,
@@ -75,11 +77,11 @@ impl Catalogs {
         stretches.next()
     }
 
-    /// The proposal that starts to rebuild an index whose collation data, keys or format are older than this program's, if there is
+    /// The proposal that starts to rebuild an index whose collation data, keys or format are older than those of `features`, if there is
     /// one. A duplicate proposal is harmless. Closed databases have their turn when they are used again.
-    pub fn next_rebuild(&self) -> Option<BuildIndex> {
-        let rules = Rules::default();
-        self.next_rebuild_for((rules.collation_version(), rules.key_version(), Format::LATEST))
+    pub fn next_rebuild(&self, features: Features) -> Option<BuildIndex> {
+        let rules = Rules::of_feature(features.version());
+        self.next_rebuild_for((rules.collation_version(), rules.key_version(), search_format(features)))
     }
 
     /// The same for these versions of the collation data, of the keys, and of search indexes.

@@ -229,7 +229,8 @@ impl Searched {
         &self,
         work: impl FnOnce(&SearchStore<'_>) -> Result<T, SearchError>,
     ) -> Result<T, StorageError> {
-        let store = SearchStore::new(&self.state, &self.index, Some(&self.reader.cancel));
+        let store = SearchStore::new(&self.state, &self.index, Some(&self.reader.cancel))
+            .with_documents(self.collection);
         let result = work(&store);
         self.reader.examined.add(store.keys_read(), 0);
         result.map_err(|error| store.error(error))

@@ -12,7 +12,7 @@ use coffer_search::{Listing, SearchError, Step, Store, Visit};
 use super::{Cancel, CollectionReader, State, as_it_is};
 use crate::{
     error::StorageError,
-    instance::{Key, SearchIndex},
+    instance::{CollectionId, Key, SearchIndex},
 };
 
 /// A scan checks for its cancellation after so many keys.
@@ -23,6 +23,8 @@ pub struct SearchStore<'a> {
     state: &'a State,
     index: &'a SearchIndex,
     prefix: Vec<u8>,
+    /// The index's collection, if the work may read its documents.
+    collection: Option<CollectionId>,
     cancel: Option<&'a Cancel>,
     keys_read: AtomicU64,
 }
@@ -30,7 +32,19 @@ pub struct SearchStore<'a> {
 impl<'a> SearchStore<'a> {
     /// `cancel` ends its work.
     pub fn new(state: &'a State, index: &'a SearchIndex, cancel: Option<&'a Cancel>) -> Self {
-        Self { state, index, prefix: Key::search_entries(index.id), cancel, keys_read: AtomicU64::new(0) }
+        Self {
+            state,
+            index,
+            prefix: Key::search_entries(index.id),
+            collection: None,
+            cancel,
+            keys_read: AtomicU64::new(0),
+        }
+    }
+
+    /// Lets a search read the documents of the index's `collection`.
+    pub fn with_documents(self, collection: CollectionId) -> Self {
+        Self { collection: Some(collection), ..self }
     }
 
     /// The key in the database for a key of the index.
@@ -125,6 +139,11 @@ impl Store for SearchStore<'_> {
         }
         self.keys_read.fetch_add(read, Relaxed);
         Ok(())
+    }
+
+    fn document(&self, record_key: &[u8]) -> Result<Option<Vec<u8>>, SearchError> {
+        let Some(collection) = self.collection else { return Ok(None) };
+        Ok(self.state.get(&Key::document(collection, record_key))?)
     }
 
     fn each_document(
