@@ -82,6 +82,27 @@ async fn an_export_goes_where_the_path_leads() {
 }
 
 #[tokio::test]
+async fn an_export_of_a_mistyped_name_fails_and_keeps_the_file() {
+    let member = FakeMember::start(1).await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("orders.json");
+    let export = ["export", "shop.order", file.to_str().unwrap()];
+    let list = |found: Vec<Document>| {
+        member.answer_commands([], doc! { "cursor": { "firstBatch": found }, "ok": 1.0 })
+    };
+    fs::write(&file, TWO).unwrap();
+    list(vec![]);
+    failed(&run(&member, &export).await, 1, "there is no collection shop.order");
+    failed(&run(&member, &export[..2]).await, 1, "there is no collection shop.order");
+    assert_eq!(fs::read_to_string(&file).unwrap(), TWO);
+
+    list(vec![doc! { "name": "order" }]);
+    assert!(out(&run(&member, &export).await).starts_with("wrote 0 documents"));
+    assert_eq!(fs::read_to_string(&file).unwrap(), "");
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[tokio::test]
 async fn output_that_cannot_be_written_is_a_failure_of_every_command() {
     let member = with_two().await;
     for arguments in

@@ -2,11 +2,12 @@
 //!
 //! Invariants:
 //! - Data is written to what the path refers to: through symlinks, to pipes and devices, to standard output for `-`.
-//! - A regular file is replaced only by a complete one. It keeps its mode and its owner.
+//! - A regular file is replaced only by renaming a complete file, so that no failure can damage the old content.
+//! - A regular file is never open to all users, because it holds documents in plain text. A replaced file keeps its owner.
 //! - When data goes to standard output, nothing else may be printed there.
 
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
-use std::io::{self, BufWriter, Seek, Write};
+use std::io::{self, BufWriter, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
@@ -16,12 +17,19 @@ use tempfile::NamedTempFile;
 /// As many symlinks in a row as Linux follows.
 const MAX_LINKS: usize = 40;
 
+/// The mode of a file that only its owner can read and write.
+const PRIVATE: u32 = 0o600;
+
+/// The bits of a mode that give access to the file's group, and to all other users.
+const GROUP_BITS: u32 = 0o070;
+const OTHERS_BITS: u32 = 0o007;
+
 /// An output file that is being written.
 #[derive(Debug)]
 pub enum Destination {
     /// Standard output.
     Output(BufWriter<io::Stdout>),
-    /// Written in place: a pipe, a device, a file descriptor, or a file in a directory that is not writable.
+    /// Written in place: a pipe, a device or a file descriptor.
     Direct(BufWriter<File>),
     /// A regular file, replaced when the new one is complete.
     File {
@@ -29,8 +37,6 @@ pub enum Destination {
         part: BufWriter<NamedTempFile>,
         /// The path without symlinks.
         target: PathBuf,
-        /// Whether the file has other hard links, so that its content is replaced instead of the file.
-        keep: bool,
     },
 }
 
@@ -62,20 +68,13 @@ impl Destination {
             // A file that was passed in may already have content.
             Some(_) if is_descriptor => direct(OpenOptions::new().append(true)),
             Some(there) if !there.is_file() => direct(&mut OpenOptions::new()),
-            _ => match part_of(&target, there.as_ref()) {
-                Ok(part) => {
-                    // Fails now instead of after reading all documents.
-                    if there.is_some() {
-                        OpenOptions::new().write(true).open(&target)?;
-                    }
-                    let keep = there.is_some_and(|there| there.nlink() > 1);
-                    Ok(Self::File { part: BufWriter::new(part), target, keep })
-                }
-                Err(error) if there.is_some() && error.kind() == io::ErrorKind::PermissionDenied => {
-                    direct(OpenOptions::new().truncate(true))
-                }
-                Err(error) => Err(error),
-            },
+            Some(there) => {
+                // A rename would also replace a file that is protected against writing.
+                OpenOptions::new().write(true).open(&target)?;
+                let part = part_of(&target).and_then(|part| inherit(part.as_file(), there).map(|()| part));
+                Ok(Self::File { part: BufWriter::new(part.map_err(|error| irreplaceable(&error))?), target })
+            }
+            None => Ok(Self::File { part: BufWriter::new(part_of(&target)?), target }),
         }
     }
 
@@ -95,16 +94,13 @@ impl Destination {
                 let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
                 if file.metadata()?.is_file() { file.sync_all() } else { Ok(()) }
             }
-            Self::File { part, target, keep } => {
+            Self::File { part, target } => {
                 let part = part.into_inner().map_err(io::IntoInnerError::into_error)?;
                 part.as_file().sync_all()?;
-                if keep {
-                    return copy(part, &target);
-                }
                 match part.persist(&target) {
                     Ok(_) => Ok(()),
                     // For example a file mounted into a container.
-                    Err(failed) if target.exists() => copy(failed.file, &target),
+                    Err(failed) if target.exists() => Err(irreplaceable(&failed.error)),
                     Err(failed) => Err(failed.error),
                 }
             }
@@ -130,12 +126,13 @@ impl Write for Destination {
     }
 }
 
-/// Copies the new content into the existing file.
-fn copy(mut part: NamedTempFile, target: &Path) -> io::Result<()> {
-    part.rewind()?;
-    let mut file = OpenOptions::new().write(true).truncate(true).open(target)?;
-    io::copy(part.as_file_mut(), &mut file)?;
-    file.sync_all()
+/// The error for an existing file that could only be overwritten in place, where a failure would destroy its content.
+fn irreplaceable(error: &io::Error) -> io::Error {
+    let why = format!(
+        "the file is unchanged, because a new file can't take its place ({error}): choose another path, or give - as \
+         the path and redirect standard output"
+    );
+    io::Error::new(error.kind(), why)
 }
 
 /// Whether this is the file that standard output goes to.
@@ -165,8 +162,8 @@ fn follow(path: &Path) -> io::Result<(PathBuf, bool)> {
     Err(io::Error::other("too many levels of symbolic links"))
 }
 
-/// A temporary file in the directory of `target`, with the mode and the owner of the existing file.
-fn part_of(target: &Path, there: Option<&Metadata>) -> io::Result<NamedTempFile> {
+/// A private temporary file in the directory of `target`.
+fn part_of(target: &Path) -> io::Result<NamedTempFile> {
     let folder = target.parent().ok_or(io::ErrorKind::InvalidFilename)?;
     let mut prefix = std::ffi::OsString::from(".");
     // File names are limited to 255 bytes, suffix included.
@@ -174,21 +171,25 @@ fn part_of(target: &Path, there: Option<&Metadata>) -> io::Result<NamedTempFile>
         prefix.push(name);
         prefix.push(".");
     }
-    // The umask applies to new files.
-    let mode = there.map_or(0o666, |_| 0o600);
-    let part = tempfile::Builder::new()
+    tempfile::Builder::new()
         .prefix(&prefix)
         .suffix(".part")
-        .permissions(Permissions::from_mode(mode))
-        .tempfile_in(folder)?;
-    if let Some(there) = there {
-        let own = part.as_file().metadata()?;
-        if (own.uid(), own.gid()) != (there.uid(), there.gid()) {
-            fchown(part.as_file(), Some(there.uid()), Some(there.gid()))?;
-        }
-        part.as_file().set_permissions(Permissions::from_mode(there.mode() & 0o7777))?;
+        .permissions(Permissions::from_mode(PRIVATE))
+        .tempfile_in(folder)
+}
+
+/// Gives the `new` file the owner of the `old` file. The old mode is kept only if it excludes other users: a mode such as 0640
+/// shares the file with a group on purpose, while 0644 is what any program leaves by default.
+fn inherit(new: &File, old: &Metadata) -> io::Result<()> {
+    let is_open_to_all = old.mode() & OTHERS_BITS != 0;
+    let mode = if is_open_to_all { PRIVATE } else { old.mode() & 0o7777 };
+    let own = new.metadata()?;
+    let owner = Some(old.uid()).filter(|owner| *owner != own.uid());
+    let group = Some(old.gid()).filter(|group| *group != own.gid() && mode & GROUP_BITS != 0);
+    if owner.is_some() || group.is_some() {
+        fchown(new, owner, group)?;
     }
-    Ok(part)
+    new.set_permissions(Permissions::from_mode(mode))
 }
 
 #[cfg(test)]
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_keeps_its_links_names_and_mode() {
+    fn a_file_keeps_its_symlinks_and_a_mode_for_its_group() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
         fs::create_dir(at("deep")).unwrap();
@@ -219,13 +220,44 @@ mod tests {
 
         fs::hard_link(at("deep/secret"), at("other name")).unwrap();
         write(&at("one"), "newer").unwrap();
-        assert_eq!(fs::read_to_string(at("other name")).unwrap(), "newer");
+        assert_eq!(fs::read_to_string(at("one")).unwrap(), "newer");
+        assert_eq!(fs::read_to_string(at("other name")).unwrap(), "new", "the old file is never written");
 
         symlink("deep/not there yet", at("dangling")).unwrap();
         write(&at("dangling"), "made").unwrap();
         assert_eq!(fs::read_to_string(at("deep/not there yet")).unwrap(), "made");
         assert!(at("dangling").is_symlink());
         assert_eq!(fs::read_dir(at("deep")).unwrap().count(), 2, "nothing is left beside them");
+    }
+
+    #[test]
+    fn no_file_is_open_to_all_users() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("x");
+        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o7777;
+        write(&file, "new").unwrap();
+        assert_eq!(mode(&file), 0o600);
+
+        fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
+        let destination = Destination::open(&file).unwrap();
+        let Destination::File { part, .. } = &destination else { panic!("{destination:?}") };
+        assert_eq!(mode(part.get_ref().path()), 0o600);
+        destination.finish().unwrap();
+        assert_eq!(mode(&file), 0o600);
+    }
+
+    #[test]
+    fn a_file_in_a_folder_that_is_not_writable_is_not_overwritten_in_place() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("x");
+        fs::write(&file, "old").unwrap();
+        fs::set_permissions(&folder, Permissions::from_mode(0o500)).unwrap();
+        // The superuser may write to the folder anyway.
+        if let Err(error) = Destination::open(&file) {
+            assert!(error.to_string().contains("redirect standard output"), "{error}");
+        }
+        fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
+        assert_eq!(fs::read_to_string(&file).unwrap(), "old");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
+use bson::{Document, doc};
 use coffer_client::{Cursor, FindOptions};
 use futures::TryStreamExt;
 use serde_json::json;
@@ -14,6 +15,7 @@ use crate::destination::Destination;
 use crate::ext_json::to_line;
 use crate::failure::Failure;
 use crate::import::progress::Progress;
+use crate::namespace::Namespace;
 use crate::table::documents as counted;
 
 /// Runs it.
@@ -22,13 +24,17 @@ pub async fn run(cx: &mut Context, args: Export) -> Result<(), Failure> {
     let cannot = |error: std::io::Error| Failure::Usage(format!("cannot write {}: {error}", path.display()));
     let filter = argument("the filter", &args.filter)?;
     let options = FindOptions { read_concern: args.read.into(), ..FindOptions::default() };
-    let cursor = collection(cx, &args.namespace).find(&filter, options).await?;
+    let mut cursor = collection(cx, &args.namespace).find(&filter, options).await?;
     let applied_index = cursor.applied_index();
+    let first = cursor.try_next().await?;
+    if first.is_none() {
+        require_collection(cx, &args.namespace).await?;
+    }
     // Opened last: the reader of a pipe expects data at once.
     let mut out = Destination::open(path).map_err(cannot)?;
     let progress = Progress::new(None);
     // An incomplete export does not replace an existing file.
-    let written = write_all(cursor, &mut out, args.relaxed, &progress).await;
+    let written = write_all(first, cursor, &mut out, args.relaxed, &progress).await;
     progress.finish();
     let documents = written?;
     if out.is_output() {
@@ -45,17 +51,38 @@ pub async fn run(cx: &mut Context, args: Export) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Refuses a name that is no collection or view. A query can't tell a mistyped name from an empty collection.
+async fn require_collection(cx: &Context, namespace: &Namespace) -> Result<(), Failure> {
+    // With these two options, the right to read the one collection is enough.
+    let list = doc! {
+        "listCollections": 1, "nameOnly": true, "authorizedCollections": true, "filter": { "name": &namespace.collection },
+    };
+    let reply = cx.client.database(&namespace.database).run_command(&list).await?;
+    let found = reply.get_document("cursor").and_then(|cursor| cursor.get_array("firstBatch"));
+    if found.is_ok_and(|found| !found.is_empty()) {
+        return Ok(());
+    }
+    Err(Failure::Refused(format!(
+        "there is no collection {namespace}, so nothing was written: `coffer collection list {}` shows the names",
+        namespace.database
+    )))
+}
+
+/// Writes the `first` document, and then the rest of the `cursor`. Returns the number of documents.
 async fn write_all(
+    first: Option<Document>,
     mut cursor: Cursor,
     out: &mut impl Write,
     relaxed: bool,
     progress: &Progress,
 ) -> Result<u64, Failure> {
     let mut documents = 0;
-    while let Some(document) = cursor.try_next().await? {
+    let mut next = first;
+    while let Some(document) = next {
         writeln!(out, "{}", to_line(document, !relaxed))?;
         documents += 1;
         progress.documents(documents);
+        next = cursor.try_next().await?;
     }
     Ok(documents)
 }
