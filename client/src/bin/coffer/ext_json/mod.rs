@@ -3,9 +3,11 @@
 //!
 //! Invariants:
 //! - Nothing is dropped silently: a duplicate name in an object is an error, as on the members.
+//! - No number is rounded: a number that integers and doubles can't hold becomes a decimal, or is an error.
 //! - Canonical output is read back as the same document, with the same types.
 
 pub mod date;
+mod numbers;
 mod print;
 mod read;
 mod surrogates;
@@ -13,6 +15,7 @@ mod typed;
 
 use bson::Document;
 
+pub use self::numbers::fits_double;
 pub use self::print::{to_line, to_value};
 pub use self::read::{Parsed, Use};
 pub use self::surrogates::without_half_pairs;

@@ -5,6 +5,7 @@ use std::fmt;
 use bson::{Bson, Document};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
+use super::numbers::{Literals, exact};
 use super::typed::{is_type, old_pattern, typed};
 
 /// The purpose of a text, which decides what `$regex` means.
@@ -41,13 +42,14 @@ impl Parsed {
 /// Iterates over the values of a text. Ends with the first error.
 pub fn all(text: &str, purpose: Use) -> impl Iterator<Item = Result<Parsed, String>> + '_ {
     let mut deserializer = serde_json::Deserializer::from_str(text);
+    let literals = Literals::new(text);
     let mut ended = false;
     std::iter::from_fn(move || {
         // `end` skips white space, and fails if anything else follows.
         if ended || deserializer.end().is_ok() {
             return None;
         }
-        let parsed = Top(purpose).deserialize(&mut deserializer);
+        let parsed = Top(Value { purpose, literals: &literals }).deserialize(&mut deserializer);
         ended = parsed.is_err();
         // An error of data is about a value in well-formed JSON.
         Some(parsed.map_err(|error| {
@@ -57,9 +59,9 @@ pub fn all(text: &str, purpose: Use) -> impl Iterator<Item = Result<Parsed, Stri
 }
 
 /// A top-level value: an object is always a document, whatever its names.
-struct Top(Use);
+struct Top<'a, 't>(Value<'a, 't>);
 
-impl<'de> DeserializeSeed<'de> for Top {
+impl<'de> DeserializeSeed<'de> for Top<'_, '_> {
     type Value = Parsed;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Parsed, D::Error> {
@@ -67,7 +69,7 @@ impl<'de> DeserializeSeed<'de> for Top {
     }
 }
 
-impl<'de> Visitor<'de> for Top {
+impl<'de> Visitor<'de> for Top<'_, '_> {
     type Value = Parsed;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -78,7 +80,7 @@ impl<'de> Visitor<'de> for Top {
         let mut document = Document::new();
         while let Some(name) = map.next_key::<String>()? {
             check_new::<A::Error>(&document, &name)?;
-            document.insert(name, map.next_value_seed(Value(self.0))?);
+            document.insert(name, map.next_value_seed(self.0)?);
         }
         Ok(Parsed::Document(document))
     }
@@ -96,14 +98,17 @@ impl<'de> Visitor<'de> for Top {
     }
 
     fn visit_i64<E>(self, _: i64) -> Result<Parsed, E> {
+        self.0.literals.take();
         Ok(Parsed::Other("a number"))
     }
 
     fn visit_u64<E>(self, _: u64) -> Result<Parsed, E> {
+        self.0.literals.take();
         Ok(Parsed::Other("a number"))
     }
 
     fn visit_f64<E>(self, _: f64) -> Result<Parsed, E> {
+        self.0.literals.take();
         Ok(Parsed::Other("a number"))
     }
 
@@ -118,9 +123,12 @@ impl<'de> Visitor<'de> for Top {
 
 /// A value within a document.
 #[derive(Clone, Copy)]
-struct Value(Use);
+struct Value<'a, 't> {
+    purpose: Use,
+    literals: &'a Literals<'t>,
+}
 
-impl<'de> DeserializeSeed<'de> for Value {
+impl<'de> DeserializeSeed<'de> for Value<'_, '_> {
     type Value = Bson;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Bson, D::Error> {
@@ -128,7 +136,7 @@ impl<'de> DeserializeSeed<'de> for Value {
     }
 }
 
-impl<'de> Visitor<'de> for Value {
+impl<'de> Visitor<'de> for Value<'_, '_> {
     type Value = Bson;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -149,7 +157,7 @@ impl<'de> Visitor<'de> for Value {
         }
         match type_name {
             Some((name, value)) => typed(&name, value, document).map_err(A::Error::custom),
-            None if self.0 == Use::Data => old_pattern(document).map_err(A::Error::custom),
+            None if self.purpose == Use::Data => old_pattern(document).map_err(A::Error::custom),
             None => Ok(Bson::Document(document)),
         }
     }
@@ -167,16 +175,19 @@ impl<'de> Visitor<'de> for Value {
     }
 
     fn visit_i64<E>(self, value: i64) -> Result<Bson, E> {
+        self.literals.take();
         Ok(integer(value))
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Bson, E> {
-        // Integers that don't fit into BSON become doubles, as in MongoDB's specification.
-        Ok(i64::try_from(value).map_or(Bson::Double(value as f64), integer))
+    fn visit_u64<E: Error>(self, value: u64) -> Result<Bson, E> {
+        match i64::try_from(value) {
+            Ok(value) => self.visit_i64(value),
+            Err(_) => self.visit_f64(value as f64),
+        }
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Bson, E> {
-        Ok(Bson::Double(value))
+    fn visit_f64<E: Error>(self, value: f64) -> Result<Bson, E> {
+        exact(self.literals.take(), value).map_err(E::custom)
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Bson, E> {

@@ -110,6 +110,35 @@ fn doubles_are_read_to_the_last_bit() {
 }
 
 #[test]
+fn no_number_is_rounded() {
+    // Strings and other numbers come first, which must not be taken for the number's text.
+    let read = |number: &str| {
+        let text = format!(r#"{{"1": "2\\", "3\"4": [-5, 6.5e1, true, "7"]}} {{"n": {number}}}"#);
+        parse_documents("it", &text, Use::Data).map(|documents| documents[1].get("n").unwrap().clone())
+    };
+    for number in [
+        "18446744073709551615",
+        "9223372036854775808",
+        "-9223372036854775809",
+        "100000000000000000000",
+        "1234567890123456789012345678901234",
+        "9007199254740993.0",
+        "12345678901234567890.12",
+        "0.12345678901234567890123",
+        "1e-999",
+    ] {
+        assert_eq!(read(number).unwrap(), Bson::Decimal128(number.parse().unwrap()), "{number}");
+    }
+    for number in ["0.1", "-0", "0.0", "1e20", "5e-324", "0.10000000000000001", "1.000000000000000056e-01"] {
+        assert_eq!(read(number).unwrap(), Bson::Double(number.parse().unwrap()), "{number}");
+    }
+    assert_eq!(read("9223372036854775807").unwrap(), Bson::Int64(i64::MAX));
+    assert_eq!(read(r#"{"$numberDouble": 18446744073709551615}"#).unwrap(), Bson::Double(2_f64.powi(64)));
+    let message = read("12345678901234567890123456789012345").unwrap_err().to_string();
+    assert!(message.contains("can't be stored without rounding: put it in quotes"), "{message}");
+}
+
+#[test]
 fn older_tools_are_understood() {
     let date = DateTime::from_millis(1_700_000_000_000);
     let binary =

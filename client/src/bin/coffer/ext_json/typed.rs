@@ -134,6 +134,9 @@ fn plain_number(name: &str, number: &Bson) -> Option<Bson> {
         Bson::Int32(number) => i64::from(*number),
         Bson::Int64(number) => *number,
         Bson::Double(_) if name == "$numberDouble" => return Some(number.clone()),
+        Bson::Decimal128(number) if name == "$numberDouble" => {
+            return number.to_string().parse().ok().map(Bson::Double);
+        }
         _ => return None,
     };
     match name {

@@ -8,7 +8,7 @@ use data_encoding::BASE32_NOPAD;
 
 use super::layout::{Dialect, Layout};
 use crate::ext_json::date::moment;
-use crate::ext_json::decimal;
+use crate::ext_json::{decimal, fits_double};
 
 /// The types, as shown in messages.
 const TYPES: &str = "auto(), string(), int32(), int64(), double(), decimal(), boolean(), date(2006-01-02), \
@@ -119,7 +119,7 @@ impl Column {
             Kind::Text => return Ok(text.into()),
             Kind::Int32 => trimmed.parse().ok().map(Bson::Int32).ok_or("a 32-bit integer"),
             Kind::Int64 => trimmed.parse().ok().map(Bson::Int64).ok_or("a 64-bit integer"),
-            Kind::Double => trimmed.parse().ok().map(Bson::Double).ok_or("a decimal number"),
+            Kind::Double => double(trimmed).map(Bson::Double).ok_or("a decimal number"),
             Kind::Decimal => decimal(trimmed).map(Bson::Decimal128).ok_or("a number with at most 34 digits"),
             Kind::Boolean => match trimmed.to_ascii_lowercase().as_str() {
                 "true" | "t" | "1" => Ok(true.into()),
@@ -143,6 +143,13 @@ impl Column {
     }
 }
 
+/// Parses a double. Digits that are too large for a double are refused, instead of becoming infinity.
+fn double(text: &str) -> Option<f64> {
+    text.parse()
+        .ok()
+        .filter(|number: &f64| number.is_finite() || !text.bytes().any(|byte| byte.is_ascii_digit()))
+}
+
 fn binary(bytes: Vec<u8>) -> Bson {
     Binary { subtype: BinarySubtype::Generic, bytes }.into()
 }
@@ -156,8 +163,7 @@ pub fn auto(text: &str) -> Bson {
 /// numbers) and too many digits stay strings.
 fn number(text: &str) -> Option<Bson> {
     let digits = text.strip_prefix('-').unwrap_or(text);
-    // As programs write them: "Nan" is a name.
-    if matches!(digits, "NaN" | "nan" | "inf" | "Inf" | "+Inf" | "Infinity") {
+    if is_number_word(digits) {
         return text.parse().ok().map(Bson::Double);
     }
     let (whole, rest) =
@@ -172,18 +178,12 @@ fn number(text: &str) -> Option<Bson> {
         return (!negative_zero).then(|| i32::try_from(integer).map_or(Bson::Int64(integer), Bson::Int32));
     }
     let number: f64 = text.parse().ok().filter(|number: &f64| number.is_finite())?;
-    let written = significant(digits);
-    // 17 digits identify a double. Programs that print more print those of a double.
-    let is_whole =
-        written.len() <= 17 || significant(&format!("{:.*e}", written.len().min(800) - 1, number)) == written;
-    (is_whole && (number != 0.0 || written.is_empty())).then_some(Bson::Double(number))
+    fits_double(digits, number).then_some(Bson::Double(number))
 }
 
-/// The digits of a number, without zeros at both ends.
-fn significant(number: &str) -> String {
-    let digits: String =
-        number.chars().take_while(|c| !matches!(c, 'e' | 'E')).filter(char::is_ascii_digit).collect();
-    digits.trim_matches('0').to_owned()
+/// Whether `digits`, which has no minus sign, is infinity or "not a number" as programs write them. "Nan" is a name.
+pub fn is_number_word(digits: &str) -> bool {
+    matches!(digits, "NaN" | "nan" | "inf" | "Inf" | "+Inf" | "Infinity")
 }
 
 /// Stores `value` under the dotted `name`. No column name is a prefix of another.
@@ -244,6 +244,7 @@ mod tests {
             "true",
             ".",
             "1e-999",
+            "9007199254740993.0",
         ] {
             assert_eq!(column.value(text), Ok(text.into()), "{text}");
         }
@@ -270,6 +271,7 @@ mod tests {
         }
         for (column, text, why) in [
             ("a.int32()", "2147483648", "expected a 32-bit integer in the column 'a'"),
+            ("a.double()", "1e999", "a decimal number"),
             ("a.double()", "1,5", "a decimal number"),
             ("a.binary(base32)", "AD7R", "base32"),
             ("a.boolean()", "yes", "true or false"),

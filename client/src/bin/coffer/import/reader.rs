@@ -109,6 +109,7 @@ impl Reader {
             (Box::new(file), metadata.is_file().then_some(metadata.len()))
         };
         let counted = Counted { source, read: read.clone() };
+        let file = size.map(|_| path.to_owned());
         let (sender, groups) = mpsc::channel(READ_AHEAD);
         tokio::task::spawn_blocking(move || {
             let mut group = Group {
@@ -118,12 +119,19 @@ impl Reader {
                 read: counted.read.clone(),
                 sender,
             };
+            let reopen = file.map(|file| {
+                move || match File::open(&file).and_then(|file| source::text(file, encoding)) {
+                    Ok(text) => Ok(Box::new(text) as Box<dyn Read>),
+                    Err(error) => Err(error.to_string()),
+                }
+            });
+            let reopen = reopen.as_ref().map(|reopen| reopen as table::Reopen<'_>);
             let read =
                 source::text(counted, encoding).map_err(|error| error.to_string()).and_then(|source| {
                     let mut take = |entry| group.add(entry);
                     match form {
                         Form::Json(steps) => json::read(source, steps.as_deref(), &mut take),
-                        Form::Table(form) => table::read(source, &form, &mut take),
+                        Form::Table(form) => table::read(source, &form, reopen, &mut take),
                     }
                 });
             // The receiver is gone because a write failed, which is reported there.

@@ -2,11 +2,16 @@
 //!
 //! Invariant: each row is a document or is refused; empty rows are skipped, and a title is skipped with a note.
 
-use std::io::Read;
+mod doubts;
+mod rows;
+
+use std::io::{BufRead, Read};
 
 use bson::{Bson, Document};
 use serde_json::{Value, json};
 
+pub use self::rows::Reopen;
+use self::rows::Rows;
 use super::arrays;
 use super::column::{Column, auto, put};
 use super::header::{self, Table};
@@ -34,12 +39,17 @@ pub struct TableForm {
     pub grace: Option<ParseGrace>,
 }
 
-/// Reads the rows.
+/// Reads the rows. `reopen` is given for a file, whose later rows can then decide what the cells of earlier rows mean.
 ///
 /// # Errors
 /// If the header is invalid, or the text is truncated.
-pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), String> {
-    let Table { header, skipped, mut records } = header::open(source, form.delimiter, form.names.is_none())?;
+pub fn read(
+    source: impl Read,
+    form: &TableForm,
+    reopen: Option<Reopen<'_>>,
+    take: Take<'_>,
+) -> Result<(), String> {
+    let Table { header, skipped, records } = header::open(source, form.delimiter, form.names.is_none())?;
     if let Some(note) = skipped {
         take(Entry::Note(note))?;
     }
@@ -77,7 +87,8 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
     let is_taken = columns.iter().flatten().any(|column| column.name.split('.').next() == Some(ROW_LABELS));
     let mut may_have_labels = columns[0].is_none() && !is_taken;
     let mut mixtures = vec![Mixture::default(); columns.len()];
-    while let Some(row) = records.next()? {
+    let mut rows = Rows::new(records, &columns, form, reopen);
+    while let Some(row) = rows.next(&names)? {
         if may_have_labels && !row.cells[0].trim().is_empty() {
             (names[0], columns[0], may_have_labels) =
                 (ROW_LABELS.to_owned(), Some(Column::new(ROW_LABELS, false)?), false);
@@ -87,7 +98,7 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
             |why: &str| Entry::refused(&as_json(&row.cells, &names), format!("line {}: {why}", row.line));
         let values = match row.fault {
             Some(fault) => Err(Unfit::Row(fault.to_owned())),
-            None => document(&row.cells, &columns, form, &mut mixtures),
+            None => document(&row.cells, &columns, form, &rows, &mut mixtures),
         };
         take(match (values, form.grace) {
             (Ok(document), _) => Entry::Document(document),
@@ -98,24 +109,14 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
             (Err(Unfit::Cell(why) | Unfit::Row(why)), _) => refused(&why),
         })?;
     }
-    let has_commas = mixtures.iter().any(|mixture| mixture.has_decimal_comma);
+    for note in rows.notes(&names) {
+        take(Entry::Note(note))?;
+    }
     for (name, mixture) in names.iter().zip(mixtures) {
-        if mixture.has_exponent && mixture.has_text {
-            take(Entry::Note(format!(
-                "the column '{name}' has text, and cells like 12E3 that became numbers: if they are codes, import it \
-                 again with --columns-have-types and the type string()"
-            )))?;
-        }
         if mixture.has_number_with_comma && (mixture.has_number || !mixture.has_words) {
             take(Entry::Note(format!(
                 "in the column '{name}', cells like 4,5 or 1,400 stayed text: if they are numbers, save the table with a \
                  decimal point and no separator of thousands, and import it again with --drop"
-            )))?;
-        }
-        if mixture.has_three_decimals && has_commas {
-            take(Entry::Note(format!(
-                "the table has numbers like 0,25, but in the column '{name}' cells like 1.200 became 1.2: if the \
-                 point separates thousands, save the table without that separator and import it again with --drop"
             )))?;
         }
     }
@@ -132,42 +133,22 @@ enum Unfit {
 /// What the cells of a column without a type have become.
 #[derive(Clone, Copy, Default)]
 struct Mixture {
-    /// A number that was written with a letter and without a point.
-    has_exponent: bool,
-    has_text: bool,
     has_number: bool,
     /// Text of digits with commas between them, and any other text.
     has_number_with_comma: bool,
     has_words: bool,
-    /// A number whose point may separate thousands.
-    has_three_decimals: bool,
-    /// Text like `0,25`, whose comma can't.
-    has_decimal_comma: bool,
 }
 
 impl Mixture {
-    fn note(&mut self, cell: &str, value: &Bson) {
+    fn note(&mut self, value: &Bson) {
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        let digits_after = |mark| {
-            let (whole, rest) = cell.trim().trim_start_matches('-').split_once(mark)?;
-            (is_digits(whole) && is_digits(rest)).then_some(rest.len())
+        let Some(text) = value.as_str().map(str::trim) else {
+            self.has_number = true;
+            return;
         };
-        self.has_number |= value.as_str().is_none();
-        match value {
-            Bson::Double(number) if number.is_finite() => {
-                self.has_exponent |= cell.trim().bytes().all(|byte| byte.is_ascii_alphanumeric());
-                self.has_three_decimals |= digits_after('.') == Some(3);
-            }
-            Bson::String(text) => {
-                self.has_text |= !text.trim().is_empty();
-                let is_number = text.contains(',')
-                    && text.trim().trim_start_matches('-').split([',', '.']).all(is_digits);
-                self.has_number_with_comma |= is_number;
-                self.has_words |= !is_number && !text.trim().is_empty();
-                self.has_decimal_comma |= digits_after(',').is_some_and(|digits| digits != 3);
-            }
-            _ => {}
-        }
+        let is_number = text.contains(',') && text.trim_start_matches('-').split([',', '.']).all(is_digits);
+        self.has_number_with_comma |= is_number;
+        self.has_words |= !is_number && !text.is_empty();
     }
 }
 
@@ -201,6 +182,7 @@ fn document(
     row: &[String],
     columns: &[Option<Column>],
     form: &TableForm,
+    rows: &Rows<'_, impl BufRead>,
     mixtures: &mut [Mixture],
 ) -> Result<Document, Unfit> {
     // Spreadsheets add empty columns at the end.
@@ -221,13 +203,14 @@ fn document(
             Some(column) if form.has_arrays && cell.is_empty() && is_for_array(column, columns) => {}
             Some(column) => {
                 let value = match (column.value(cell), form.grace) {
+                    _ if rows.keeps_text(at, cell) => cell.as_str().into(),
                     (Ok(value), _) => value,
                     (Err(_), Some(ParseGrace::AutoCast)) => auto(cell),
                     (Err(_), Some(ParseGrace::SkipField)) => continue,
                     (Err(why), _) => return Err(Unfit::Cell(why)),
                 };
                 if column.is_auto() {
-                    mixtures[at].note(cell, &value);
+                    mixtures[at].note(&value);
                 }
                 match form.has_arrays {
                     true => arrays::put(&mut document, &column.name, value).map_err(Unfit::Row)?,

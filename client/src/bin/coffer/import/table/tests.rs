@@ -1,10 +1,20 @@
 use std::assert_matches;
+use std::io::Cursor;
 
 use bson::doc;
 
 use super::*;
 
 fn read_all(text: &str, form: &TableForm) -> Result<(Vec<Document>, Vec<String>), String> {
+    let reopen = || Ok(Box::new(Cursor::new(text.to_owned())) as Box<dyn Read>);
+    read_with(text, form, Some(&reopen))
+}
+
+fn read_with(
+    text: &str,
+    form: &TableForm,
+    reopen: Option<Reopen<'_>>,
+) -> Result<(Vec<Document>, Vec<String>), String> {
     let mut found = Vec::new();
     let mut refused = Vec::new();
     let mut take = |entry| {
@@ -15,7 +25,7 @@ fn read_all(text: &str, form: &TableForm) -> Result<(Vec<Document>, Vec<String>)
         }
         Ok(())
     };
-    read(text.as_bytes(), form, &mut take)?;
+    read(text.as_bytes(), form, reopen, &mut take)?;
     Ok((found, refused))
 }
 
@@ -146,7 +156,8 @@ fn a_header_in_doubt_is_refused_before_any_row() {
         ("tags\nred;blue\ngreen;red\n", 2),
         ("a,b\n1,2\n3,4\nx,y,z\n5,6,7\n", 4),
     ] {
-        let error = read(text.as_bytes(), &TableForm::default(), &mut |entry| panic!("{text:?}: {entry:?}"));
+        let error =
+            read(text.as_bytes(), &TableForm::default(), None, &mut |entry| panic!("{text:?}: {entry:?}"));
         let why = format!("whether the header is line 1, or line {line} below a title");
         assert!(error.as_ref().is_err_and(|error| error.contains(&why)), "{text:?}: {error:?}");
     }
@@ -204,7 +215,8 @@ fn rows_that_do_not_fit_are_refused_and_headers_that_cannot_be() {
         found.push(entry);
         Ok(())
     };
-    let error = read("a,b\n1,2\n3,\"x\n5,6\n".as_bytes(), &TableForm::default(), &mut take).unwrap_err();
+    let error =
+        read("a,b\n1,2\n3,\"x\n5,6\n".as_bytes(), &TableForm::default(), None, &mut take).unwrap_err();
     assert!(error.starts_with("unclosed quote in line 3"), "{error}");
     assert_eq!(found, [Entry::Document(doc! { "a": 1, "b": 2 })]);
     for (text, why) in [
@@ -230,7 +242,7 @@ fn what_is_guessed_about_a_table_is_said() {
         ("#,name\n#1,Ada\n", doc! { "#": "#1", "name": "Ada" }, None),
         (",name\n0,Ada\n", doc! { "index": 0, "name": "Ada" }, Some("stored as 'index'")),
         (",name\n,Ada\n", doc! { "name": "Ada" }, None),
-        ("code\n7E2\n7A2\n", doc! { "code": 700.0 }, Some("the column 'code' has text")),
+        ("code\n7E2\n7A2\n", doc! { "code": "7E2" }, Some("cells like 7E2 stayed text")),
         ("n;m\n1.200;1,500\n", doc! { "n": 1.2, "m": "1,500" }, Some("in the column 'm', cells like 4,5")),
     ] {
         let (found, said) = read_all(text, &TableForm::default()).unwrap();
@@ -241,7 +253,54 @@ fn what_is_guessed_about_a_table_is_said() {
         );
     }
     let (_, said) = read_all("n;m\n1.200;0,5\n", &TableForm::default()).unwrap();
-    assert!(said[0].contains("in the column 'n' cells like 1.200"), "{said:?}");
+    assert!(said[0].contains("in the column 'n', cells like 1.200 stayed text"), "{said:?}");
+}
+
+#[test]
+fn the_other_cells_decide_whether_a_cell_in_doubt_is_a_number() {
+    for (cell, other_row, number) in [
+        ("1.200", "0,25;x", None),
+        ("-12.345", "1.400,50 €;x", None),
+        ("1.200", "1,500;x", None),
+        ("1.200", "1.200.000;x", None),
+        ("1.200", "80;0,25", None),
+        ("1.200", "0.75;1,2", Some(1.2)),
+        ("1.200", "1,400.50;x", Some(1.2)),
+        ("1.200", "80;x", Some(1.2)),
+        ("0.250", "0,25;x", Some(0.25)),
+        ("12E3", "7A2;x", None),
+        ("12e3", "1234;x", None),
+        ("12E3", "45E1;x", None),
+        ("12E3", "0.5;x", Some(12e3)),
+        ("1.2E3", "7;x", Some(1.2e3)),
+        ("1e-3", "7;x", Some(1e-3)),
+        ("1.10", "1.9.2;x", None),
+        ("1.10", "n/a;x", Some(1.1)),
+        ("Infinity", "Alien;x", None),
+        ("Infinity", "7;x", Some(f64::INFINITY)),
+    ] {
+        let expected = number.map_or_else(|| cell.into(), Bson::Double);
+        let form = TableForm { delimiter: Some(b';'), ..TableForm::default() };
+        for (text, at) in
+            [(format!("a;b\n{cell};x\n{other_row}\n"), 0), (format!("a;b\n{other_row}\n{cell};x\n"), 1)]
+        {
+            let from_file = read_all(&text, &form).unwrap();
+            assert_eq!(from_file.0[at].get("a"), Some(&expected), "{text}");
+            assert_eq!(read_with(&text, &form, None).unwrap(), from_file, "{text}");
+        }
+    }
+}
+
+#[test]
+fn the_last_row_of_a_file_counts_and_a_pipe_stops_where_it_was_misread() {
+    let text = format!("item;weight\ntea;1.200\n{}jam;0,25\n", "rye;80\n".repeat(5000));
+    let (found, _) = read_all(&text, &TableForm::default()).unwrap();
+    assert_eq!((found.len(), &found[0]), (5002, &doc! { "item": "tea", "weight": "1.200" }));
+    let error = read_with(&text, &TableForm::default(), None).unwrap_err();
+    assert!(
+        error.contains("1.200 in the column 'weight' were imported as numbers from line 2 on"),
+        "{error}"
+    );
 }
 
 #[test]
