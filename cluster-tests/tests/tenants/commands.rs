@@ -72,7 +72,10 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
         async |arguments: &[&str]| anyhow::Ok(cluster.coffer(arguments).await?.ended_with(1)?.stderr);
     client.database("plain").collection("c").insert_one(doc! {}).await?;
     let [first_name, second_name] = [&first, &second].map(ToString::to_string);
-    let keyless = run(&cluster, &["tenant", "create", "slip", "--databases", "p*"]).await?;
+    let unconfirmed =
+        cluster.coffer(&["tenant", "create", "slip", "--databases", "p*"]).await?.ended_with(2)?;
+    assert!(unconfirmed.stderr.contains("for good: plain: add --yes"), "{unconfirmed:?}");
+    let keyless = run(&cluster, &["tenant", "create", "slip", "--databases", "p*", "--yes"]).await?;
     assert!(keyless.contains("to be converted, once every member has the key: plain"), "{keyless}");
     assert!(refusal(&["tenant", "rotate", "slip"]).await?.contains("no key yet"));
     run(&cluster, &["tenant", "remove", "slip", "--drop-databases", "--yes"]).await?;

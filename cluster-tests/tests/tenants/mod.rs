@@ -83,7 +83,8 @@ async fn create_for(cluster: &Cluster, name: &str, databases: &str) -> anyhow::R
     let client = cluster.client()?;
     // The release is in force a moment after the start.
     client.database("plain").collection("c").insert_one(doc! {}).await?;
-    run(cluster, &["tenant", "create", name, "--key", &key.to_string(), "--databases", databases]).await?;
+    run(cluster, &["tenant", "create", name, "--key", &key.to_string(), "--databases", databases, "--yes"])
+        .await?;
     all_are(cluster, name, TenantState::Open).await?;
     Ok(key)
 }

@@ -206,10 +206,10 @@ pub struct TenantPolicy {
 /// What to do about existing databases that new patterns match.
 #[derive(Debug, ClapArgs)]
 pub struct Conversion {
-    /// Only list the databases that would be converted.
+    /// Only list the databases that would be converted, and the patterns that would leave.
     #[arg(long, requires = "databases")]
     pub dry_run: bool,
-    /// On a terminal, don't ask before converting databases.
+    /// Don't ask before converting databases, or before names leave the tenant. Without a terminal, both need this option.
     #[arg(long)]
     pub yes: bool,
 }

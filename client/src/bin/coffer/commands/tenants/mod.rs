@@ -1,12 +1,12 @@
 //! `coffer tenant`.
 
 mod data;
+mod patterns;
 mod places;
 mod policy;
 pub(super) mod receipts;
 mod show;
 
-use std::io::{self, IsTerminal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use coffer_client::tenants::{
@@ -17,7 +17,7 @@ use coffer_proto::message;
 use serde_json::json;
 
 use super::Context;
-use crate::args::{self, Conversion, TenantKey};
+use crate::args::{self, TenantKey};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::table::{counted, span};
@@ -31,15 +31,18 @@ pub async fn run(cx: &mut Context, args: args::Tenant) -> Result<(), Failure> {
     let details = match args {
         args::Tenant::Create { name, databases, key, managed, conversion } => {
             let (key, login) = if managed { (MANAGED_KEY.to_owned(), None) } else { split(key)? };
-            if !approve(cx, &databases, &conversion).await? {
+            if !patterns::approve(cx, &[], &databases, &conversion).await? {
                 return Ok(());
             }
             with_details(&tenants, tenants.create(CreateTenantRequest { name, key, databases, login }).await?)
                 .await
         }
         args::Tenant::Set { name, databases, quota, link_replaces_key, conversion } => {
-            if !databases.is_empty() && !approve(cx, &databases, &conversion).await? {
-                return Ok(());
+            if !databases.is_empty() {
+                let present = find(&tenants, &name).await?.tenant.unwrap_or_default().databases;
+                if !patterns::approve(cx, &present, &databases, &conversion).await? {
+                    return Ok(());
+                }
             }
             tenants
                 .change(message!(ChangeTenantRequest {
@@ -145,28 +148,6 @@ async fn with_details(tenants: &Tenants, tenant: Tenant) -> TenantDetails {
     let mut details = find(tenants, &tenant.name).await.unwrap_or_default();
     details.tenant = Some(tenant);
     details
-}
-
-/// Names the databases that these patterns would convert, and on a terminal asks. Returns whether to go on.
-async fn approve(cx: &mut Context, patterns: &[String], conversion: &Conversion) -> Result<bool, Failure> {
-    let matching = cx.client.tenants().match_databases(patterns).await?;
-    if conversion.dry_run {
-        let text = if matching.is_empty() {
-            "no database would be converted".to_owned()
-        } else {
-            format!("would convert: {}", matching.join(", "))
-        };
-        cx.output.print(text, &json!({ "databases": matching }))?;
-        return Ok(false);
-    }
-    // Scripts that were written before there was a question must not wait for an answer.
-    if !matching.is_empty() && io::stdin().is_terminal() {
-        confirm(
-            &format!("put these databases under the tenant's key, for good: {}", matching.join(", ")),
-            conversion.yes,
-        )?;
-    }
-    Ok(true)
 }
 
 async fn rule(cx: &mut Context, given: Option<String>, off: bool) -> Result<(), Failure> {
