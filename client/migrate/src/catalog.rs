@@ -105,7 +105,7 @@ impl Selection {
     }
 
     /// Whether any collection of a database can be selected.
-    fn reaches(&self, database: &str) -> bool {
+    pub(crate) fn reaches(&self, database: &str) -> bool {
         let matches = |pattern: &str| WildMatch::new(pattern).matches(database);
         (self.include.is_empty() || self.included_databases().any(matches))
             && !self.exclude.iter().any(|pattern| !pattern.contains('.') && matches(pattern))
@@ -207,15 +207,6 @@ impl Server {
                 .for_each(|index| definition.add_index(index));
         }
         Ok(definition)
-    }
-
-    /// The customer key of the tenant whose database has this name, or would have.
-    pub(crate) async fn tenant_key(&self, database: &str) -> Result<Option<String>, Error> {
-        if !self.is_coffer {
-            return Ok(None);
-        }
-        let stats = unless(&[ErrorCode::Unauthorized], self.run(database, doc! { "dbStats": 1 }).await)?;
-        Ok(stats.and_then(|stats| Some(stats.get_document("tenant").ok()?.get_str("key").ok()?.to_owned())))
     }
 
     pub(crate) async fn size(&self, name: &Namespace, definition: &Definition) -> Result<Size, Error> {

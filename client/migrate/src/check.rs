@@ -18,6 +18,7 @@ use crate::search_indexes;
 use crate::server::documents_in;
 use crate::split::Router;
 use crate::target::state::{self, State};
+use crate::tenant_keys;
 use crate::users::{self, PlannedAction, TABLES, owns_key};
 use crate::{Error, Pending, Server};
 
@@ -166,7 +167,8 @@ pub fn check<'a>(
                 .iter()
                 .filter(|database| router.as_ref().is_none_or(|router| router.fills(database)))
             {
-                items.extend(tenant(source, target, database).await?);
+                let remark = tenant_keys::check(source, target, database).await?;
+                items.extend(remark.is_some().then(|| item("database", database, remark)));
             }
             let filled = router.as_ref().map(Router::in_target);
             databases = filled.as_ref().map_or(databases, Selection::databases);
@@ -203,23 +205,6 @@ pub fn check<'a>(
         }
         Ok(items)
     })
-}
-
-/// What becomes of the key of a tenant's database, unless it stays.
-async fn tenant(source: &Server, target: &Server, database: &str) -> Result<Option<Item>, Error> {
-    let Some(key) = source.tenant_key(database).await? else { return Ok(None) };
-    let remark = match target.tenant_key(database).await? {
-        Some(other) if other == key => return Ok(None),
-        Some(other) => Some((Verdict::Changes, format!("it moves from its tenant's key {key} to {other}"))),
-        None if target.is_coffer => {
-            blocks(format!("it is a tenant's: create that tenant in the target first, with the key {key}"))
-        }
-        None => Some((
-            Verdict::Changes,
-            "it is a tenant's, and the copy is not under that tenant's key".to_owned(),
-        )),
-    };
-    Ok(Some(item("database", database, remark)))
 }
 
 /// A lasting failure of a side is an item.

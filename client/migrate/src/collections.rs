@@ -136,6 +136,9 @@ impl<'m> Collections<'m> {
             }
         }
         if !missing.is_empty() {
+            migration
+                .require_tenant_keys(missing.iter().map(|(copy, ..)| copy.name.database.as_str()).collect())
+                .await?;
             let total = missing.iter().map(|(.., size)| size.documents).sum();
             migration.report(|status| {
                 (status.phase, status.documents, status.total_documents) = (Phase::Copying, 0, total)

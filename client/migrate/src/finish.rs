@@ -40,6 +40,15 @@ impl Migration {
                 .retry(async || {
                     self.target.state().await?;
                     self.require_rights().await?;
+                    let copies = self.target.copies().await?;
+                    let databases = self.source.databases().await?;
+                    let copied = copies.iter().map(|copy| copy.name.database.as_str());
+                    self.require_tenant_keys(
+                        copied
+                            .filter(|name| databases.contains(*name) && self.selection.reaches(name))
+                            .collect(),
+                    )
+                    .await?;
                     let since = self.source.now().await?;
                     let stopped = Instant::now();
                     tokio::time::sleep(QUIET).await;

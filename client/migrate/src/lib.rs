@@ -9,6 +9,7 @@
 //! | `check`, `follow`, `verify`, `finish`, `promote` | the five commands |
 //! | `server`, `changes`, `catalog`, `definition` | reading either side |
 //! | `rights`, `storable`, `quiet` | whether a login sees everything, a document fits, and the source is at rest |
+//! | `tenant_keys` | whether a tenant's database stays under its key |
 //! | `collections`, `copy`, `schema`, `documents`, `series`, `users` | making the target equal to the source |
 //! | `search_indexes` | reading, checking, comparing and copying search indexes |
 //! | `split` | the same for shared collections, whose documents go to a database for each tenant |
@@ -42,6 +43,7 @@ mod server;
 mod split;
 mod storable;
 mod target;
+mod tenant_keys;
 mod users;
 mod verify;
 

@@ -9,6 +9,7 @@ use coffer_document::ErrorCode;
 use super::Router;
 use crate::check::{Remark, Verdict, blocks};
 use crate::error::unless;
+use crate::tenant_keys::lacks_right;
 use crate::{Error, Server};
 
 /// The tenant of the target that has a database, or that will get the database when it is created.
@@ -35,11 +36,7 @@ impl Router {
         }
         Ok(match unless(&[ErrorCode::Unauthorized], target.run(database, doc! { "dbStats": 1 }).await)? {
             Some(stats) => Owner::of(&stats).and_then(|owner| self.judge(database, &owner)),
-            None => {
-                let why =
-                    "the login may not run dbStats, so check yourself that it is no other customer's tenant";
-                Some((Verdict::Changes, why.to_owned()))
-            }
+            None => blocks(lacks_right("the target")),
         })
     }
 

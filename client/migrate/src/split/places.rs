@@ -15,6 +15,7 @@ use crate::documents::{Found, Key};
 use crate::error::{TENANT_REFUSALS, unless};
 use crate::server::Time;
 use crate::target::state::{self, Place, State};
+use crate::tenant_keys::Protection;
 use crate::{Error, Finding, Migration, Verdict};
 
 /// Documents without a tenant that are counted in each collection.
@@ -31,6 +32,8 @@ pub(crate) struct Places {
     pub(super) set_aside: RefCell<BTreeSet<String>>,
     /// The shared collections, as they were last read. A new place gets them all.
     pub shared: RefCell<Catalog>,
+    /// The key of the shared database, which is read when the first place is opened.
+    protection: RefCell<Option<Protection>>,
     /// Collections that are copied at once meet the same new tenants.
     opening: Mutex<()>,
     /// The documents without a tenant that this process has seen.
@@ -187,6 +190,20 @@ impl Migration {
         Ok(())
     }
 
+    /// Refuses a database in which documents from under a customer key would have no customer key.
+    async fn require_customer_key(&self, router: &Router, database: &str) -> Result<(), Error> {
+        let known = self.places.protection.borrow().clone();
+        let shared = match known {
+            Some(shared) => shared,
+            None => self.source.protection(&router.shared).await?,
+        };
+        self.places.protection.replace(Some(shared.clone()));
+        match shared.judge_split(&self.target, database).await? {
+            Some((Verdict::Blocks, why)) => Err(Error::Refused(format!("database {database}: {why}"))),
+            _ => Ok(()),
+        }
+    }
+
     /// Records `database` as the migration's own, and gives it empty copies of the `shared` collections.
     pub(super) async fn open_place(
         &self,
@@ -196,6 +213,7 @@ impl Migration {
         shared: &Catalog,
     ) -> Result<(), Error> {
         self.require_own_tenant(router, database).await?;
+        self.require_customer_key(router, database).await?;
         let taken = self.target.namesakes(database, shared).await?;
         if !self.target.has_place(database).await? {
             if let Some(why) = taken.iter().find_map(|name| state.refusal_to_replace(name)) {
@@ -213,7 +231,7 @@ impl Migration {
         }
         if self.target.is_coffer
             && database != router.shared
-            && self.target.tenant_key(database).await?.is_none()
+            && self.target.protection(database).await? == Protection::NoTenant
         {
             self.notice(
                 "some databases are no tenant's, and so have no key of their own: see `coffer tenant rule`"

@@ -12,6 +12,7 @@ use crate::collections::in_parallel;
 use crate::definition::{Kind, whole};
 use crate::error::{TENANT_REFUSALS, unless};
 use crate::target::state::State;
+use crate::tenant_keys::Protection;
 use crate::{Error, Server};
 
 /// A value of the field, as text, by the name of its database.
@@ -60,6 +61,7 @@ impl Router {
             Some(target) => target.databases().await?,
             None => BTreeSet::new(),
         };
+        let protection = source.protection(&self.shared).await?;
         let rest = (has_rest && self.moves_rest).then_some((&self.shared, None));
         let describe = async |(database, value): (&String, Option<&String>)| {
             let mut remarks = Vec::new();
@@ -68,7 +70,10 @@ impl Router {
             }
             if let Some(target) = target {
                 let state = state.filter(|_| existing.contains(database));
-                let found = unless(&TENANT_REFUSALS, self.inspect(target, database, catalog, state).await)?;
+                let found = unless(
+                    &TENANT_REFUSALS,
+                    self.inspect(target, database, &protection, catalog, state).await,
+                )?;
                 let waits =
                     "its tenant refuses requests now: `run` goes on without it, but `finish` needs it";
                 remarks.extend(found.unwrap_or_else(|| vec![(Verdict::Changes, waits.to_owned())]));
@@ -90,10 +95,12 @@ impl Router {
         &self,
         target: &Server,
         database: &str,
+        shared: &Protection,
         catalog: &Catalog,
         state: Option<&State>,
     ) -> Result<Vec<(Verdict, String)>, Error> {
         let mut remarks = Vec::from_iter(self.check_owner(target, database).await?);
+        remarks.extend(shared.judge_split(target, database).await?);
         if let Some(state) = state {
             let taken = target.namesakes(database, catalog).await?;
             remarks.extend(taken.iter().find_map(|name| state.refusal_to_replace(name)).and_then(blocks));
