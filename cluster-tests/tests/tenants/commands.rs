@@ -85,6 +85,8 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
         run(&cluster, &["tenant", "create", "acme", "--key", &first_name, "--databases", "acme,acme_*"])
             .await?;
     assert!(shown.contains("waits for its key") && shown.contains("DisabledException"), "{shown}");
+    let narrowed = cluster.coffer(&["tenant", "set", "acme", "--databases", "acme"]).await?.ended_with(2)?;
+    assert!(narrowed.stderr.contains("names that leave it (acme_*): add --yes"), "{narrowed:?}");
     let acme = client.database("acme");
     assert_eq!(acme.collection("c").insert_one(doc! {}).await.unwrap_err().code(), Some(UNAVAILABLE));
     assert!(

@@ -39,7 +39,7 @@ pub async fn run(cx: &mut Context, args: args::Tenant) -> Result<(), Failure> {
         }
         args::Tenant::Set { name, databases, quota, link_replaces_key, conversion } => {
             if !databases.is_empty() {
-                let present = find(&tenants, &name).await?.tenant.unwrap_or_default().databases;
+                let present = find(&tenants, &name).await?.tenant.unwrap_or_default().database_patterns;
                 if !patterns::approve(cx, &present, &databases, &conversion).await? {
                     return Ok(());
                 }
