@@ -119,7 +119,9 @@ if has_tenants; then
     collections+=(acme.documents acme_old.documents)
     key=$(coffer dev-kms --dir "$work/kms" create --region eu-central-1 | grep -o 'arn:aws:kms:[^ ]*')
     coffer insert acme_old.documents '{"_id": 1, "made": "before its conversion"}'
-    coffer tenant create acme --key "$key" --databases acme,acme_old
+    confirmed=()
+    if [[ $(coffer tenant create --help) == *--yes* ]]; then confirmed=(--yes); fi
+    coffer tenant create acme --key "$key" --databases acme,acme_old "${confirmed[@]}"
     coffer insert acme.documents '{"_id": 1, "made": "under the first version"}'
     while coffer --output json tenant show acme | grep -q '"converting": *true'; do sleep 0.2; done
     coffer tenant rotate acme

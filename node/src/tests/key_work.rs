@@ -398,3 +398,18 @@ async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_betwe
     assert_eq!((result.help_code.as_str(), master_version(member)), (HelpCode::DenialPending.as_str(), 1));
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_set_that_never_had_a_key_says_so_instead_of_waiting_for_settings() {
+    let mut set = ReplicaSet::new(super::limits(), 1 << 30, false);
+    set.config.encryption = coffer_keys::cmk::EncryptionSection { enabled: false, ..Default::default() };
+    set.elect(1).await;
+    let progress = set.member(1).key_admin().key_work(KeyWorkRequest::default()).await.map(drop);
+    let rotation =
+        set.member(1).key_admin().rotate_master_key(RotateMasterKeyRequest::default()).await.map(drop);
+    for refused in [progress, rotation] {
+        let refusal = refused.unwrap_err();
+        assert!(refusal.message().contains("has never had a customer key"), "{refusal:?}");
+    }
+    set.stop().await;
+}

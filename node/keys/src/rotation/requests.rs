@@ -59,6 +59,10 @@ pub async fn request(
     request: KeyRequest,
     deadline: &Deadline,
 ) -> Result<u64, ServiceError> {
+    if rotator.keys.access.cmk().is_none() {
+        // This member may not have adopted the first settings yet, so the stored settings decide.
+        current_situation(rotator, serving).await?;
+    }
     let now = serving.now_ms();
     let database = match &request {
         KeyRequest::Master { member: Some(id) } => {
@@ -167,12 +171,14 @@ async fn current_situation(
         if let Some(observation) = observe(rotator, serving).await? {
             return Ok(observation.situation);
         }
+        if rotator.keys.access.cmk().is_none() {
+            return Err(refuse(
+                "the replica set has never had a customer key, so its data is not encrypted: set a key with `coffer kms set-cmk`",
+            ));
+        }
         tokio::time::sleep(SETTINGS_PAUSE).await;
     }
-    Err(refuse(
-        "the replica set has no key settings yet: retry in a few seconds. If it has never had a customer key, run `coffer kms set-cmk` \
-         first",
-    ))
+    Err(refuse("the replica set has no key settings yet: retry in a few seconds"))
 }
 
 /// Changes the targets, and retries after conflicts.
