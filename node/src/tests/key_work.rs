@@ -403,7 +403,11 @@ async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_betwe
 async fn a_replica_set_that_never_had_a_key_says_so_instead_of_waiting_for_settings() {
     let mut set = ReplicaSet::new(super::limits(), 1 << 30, false);
     set.config.encryption = coffer_keys::cmk::EncryptionSection { enabled: false, ..Default::default() };
-    set.elect(1).await;
+    // `elect` would wait for reports on keys, which members make only once the replica set has a key.
+    set.config.cluster.members =
+        vec![crate::config::MemberAddress { id: 1, address: set.give_new_address(1) }];
+    set.start_member(1).await;
+    set.leader().await;
     let progress = set.member(1).key_admin().key_work(KeyWorkRequest::default()).await.map(drop);
     let rotation =
         set.member(1).key_admin().rotate_master_key(RotateMasterKeyRequest::default()).await.map(drop);
