@@ -45,18 +45,52 @@ pub async fn set_key(
     request: SetTenantKeyRequest,
     deadline: &Deadline,
 ) -> Result<Tenant, ServiceError> {
-    let (old, revision) = find_listed(serving, &request.name, deadline).await?;
-    check::present(&old)?;
+    let began_ms = serving.now_ms();
+    let (mut old, mut revision) = find_listed(serving, &request.name, deadline).await?;
+    let new = loop {
+        let refusal = match store_next_key(keys, serving, &request, (&old, revision)).await {
+            Err(refusal @ ServiceError::Refused(_)) => refusal,
+            stored => break stored?,
+        };
+        // The leader's own work changes the record too, such as the cleanup after an earlier change of the key.
+        match find_listed(serving, &request.name, deadline).await? {
+            (latest, changed)
+                if changed != revision && latest.id == old.id && latest.key_version == old.key_version =>
+            {
+                (old, revision) = (latest, changed);
+            }
+            _ => return Err(refusal),
+        }
+    };
+    let how = if request.link_digest.is_empty() { "" } else { ", set through its link" };
+    let detail = match new.key_version {
+        0 => format!("waits for the key {}{how}", new.key),
+        version => format!("version {version} of its key is under {}{how}", new.key),
+    };
+    store::audit(keys, &new.name, detail);
+    if new.key != old.key {
+        await_version(serving, &new).await?;
+    }
+    settled(keys, serving, &new.name, began_ms).await
+}
+
+/// Checks and wraps the next version of the key of the tenant `old`, and stores the new record unless the stored record has left `revision`.
+async fn store_next_key(
+    keys: &Keys,
+    serving: &Serving,
+    request: &SetTenantKeyRequest,
+    (old, revision): (&TenantRecord, u64),
+) -> Result<TenantRecord, ServiceError> {
+    check::present(old)?;
     if old.key_version >= TenantKey::MAX_VERSIONS {
         let why =
             format!("its key has {} versions, the limit: move its data to a new tenant", old.key_version);
         return Err(Refusal::not_now(why).into());
     }
     let mut new = old.clone();
-    let began_ms = serving.now_ms();
-    let login = request.login.unwrap_or_default();
+    let login = request.login.clone().unwrap_or_default();
     if !request.link_digest.is_empty() {
-        check::by_link(&old, &request.link_digest, &login, began_ms)?;
+        check::by_link(old, &request.link_digest, &login, serving.now_ms())?;
         new.link_replaces_key = false;
     }
     if !request.key.is_empty() {
@@ -73,7 +107,7 @@ pub async fn set_key(
         |which: &str, why: String| Refusal::not_now(format!("nothing was changed: {which}: {why}"));
     let present = match old.key_version {
         0 => Ok(None),
-        _ => async { TenantService::new(keys, &old)?.unwrap(&old).await.map(Some) }.await,
+        _ => async { TenantService::new(keys, old)?.unwrap(old).await.map(Some) }.await,
     };
     let present =
         present.map_err(|error| unusable("the tenant's present key must work", error.to_string()))?;
@@ -86,7 +120,7 @@ pub async fn set_key(
     }
     .await;
     if old.key_version > 0 {
-        let advice = advice_on_dropped_role(&old, &new).unwrap_or_default();
+        let advice = advice_on_dropped_role(old, &new).unwrap_or_default();
         wrapped.map_err(|error| unusable("the leader can't use the key", format!("{error}{advice}")))?;
         // A peer that doesn't answer is no obstacle: that peer keeps the tenant's writes in a backlog until it has the key.
         let failed =
@@ -98,7 +132,7 @@ pub async fn set_key(
         let was_managed = old.key == MANAGED_KEY;
         new.former_keys.extend(
             (is_moved && !was_managed)
-                .then_some(FormerTenantKey { key: old.key, replaced_ms: serving.now_ms() }),
+                .then(|| FormerTenantKey { key: old.key.clone(), replaced_ms: serving.now_ms() }),
         );
         if is_moved {
             store::begin_cleanup(&mut new, was_managed, serving.now_ms());
@@ -114,16 +148,7 @@ pub async fn set_key(
         }
         store::put(serving, &new, Expect::Revision(revision)).await?;
     }
-    let how = if request.link_digest.is_empty() { "" } else { ", set through its link" };
-    let detail = match new.key_version {
-        0 => format!("waits for the key {}{how}", new.key),
-        version => format!("version {version} of its key is under {}{how}", new.key),
-    };
-    store::audit(keys, &new.name, detail);
-    if is_moved {
-        await_version(serving, &new).await?;
-    }
-    settled(keys, serving, &new.name, began_ms).await
+    Ok(new)
 }
 
 /// The sentence to add to an error if a new key in AWS was named without a role, although the tenant has a role.

@@ -240,7 +240,8 @@ impl KeyUser for TenantKeyUser<'_> {
         metrics::counter!(TENANT_PROBES, "verdict" => verdict_name(seen.verdict)).increment(1);
         match seen.verdict {
             Verdict::Accessible => self.granted_at = Some(asked),
-            Verdict::Denied => self.denied_at = Some(Instant::now()),
+            // A probe can end seconds after its denial, if the service fails meanwhile. The end would then outdate a peer's later grant.
+            Verdict::Denied => self.denied_at = Some(asked),
             Verdict::NoVerdict | Verdict::Unreachable | Verdict::Misconfigured => {}
         }
         let is_lasting =

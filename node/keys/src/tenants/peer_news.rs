@@ -49,7 +49,7 @@ pub(super) struct PeerDenial {
     pub(super) by: u64,
     /// Whether the peer was denied often enough to confirm a revocation.
     pub(super) is_confirmed: bool,
-    /// When the peer was last denied, or slightly later.
+    /// When the peer's last denied probe began, or slightly later.
     pub(super) denied_at: Instant,
 }
 
