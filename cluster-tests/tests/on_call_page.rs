@@ -57,8 +57,11 @@ async fn every_procedure_works_as_written() -> anyhow::Result<()> {
     member.configure(|settings| _ = settings.text("listen.advertise", &moved))?;
     member.start()?;
     cluster.wait_converged(SOON).await?;
-    let reason = cluster.member(2).status().await?.state_reason;
-    ensure!(reason.contains("the replica set knows this member's address as"), "{reason}");
+    wait_for("the member to name its stored address", SOON, async || {
+        let reason = cluster.member(2).status().await.map_err(|error| error.to_string())?.state_reason;
+        if reason.contains("the replica set knows this member's address as") { Ok(()) } else { Err(reason) }
+    })
+    .await?;
     run(&cluster, set_address, vec![("db2:27101", moved.clone())]).await?;
     cluster.wait_converged(SOON).await?;
     ensure!(cluster.member(1).status().await?.members[1].address == moved);

@@ -53,7 +53,7 @@ async fn the_member_whose_data_differs_is_found_by_its_hash_and_replaced() -> an
     cluster.wait_converged(SOON).await?;
 
     let hashes = cluster.coffer(&["hash", "south"]).await?.ended_with(1)?.stdout;
-    let rows = hashes.lines().map(|line| Vec::from_iter(line.split_whitespace()));
+    let rows = hashes.lines().map(|line| Vec::from_iter(line.split(['│', '┆']).skip(1).map(str::trim)));
     let documents =
         Vec::from_iter(rows.filter(|row| row.first() == Some(&"south.c")).map(|row| (row[1], row[3])));
     ensure!(documents == [("1", "3"), ("2", "3"), ("3", "2")], "{hashes}");

@@ -205,7 +205,8 @@ async fn documents_of_any_size_exceed_the_quota_by_at_most_one_write() {
             let documents = Vec::from_iter((0..in_batch).map(|_| noise()));
             let reply =
                 tenancy.wire.run(doc! { "insert": "c", "documents": documents, "$db": "acme_shop" }).await;
-            acknowledged += u64::try_from(reply.get_i32("n").unwrap()).unwrap() * bytes as u64;
+            // A command that is refused as a whole has no count.
+            acknowledged += u64::try_from(reply.get_i32("n").unwrap_or(0)).unwrap() * bytes as u64;
             assert!(
                 acknowledged <= quota + (in_batch * bytes) as u64,
                 "{acknowledged} bytes in documents of {bytes}"
