@@ -133,6 +133,9 @@ async fn a_distant_standby_slows_no_write_is_switched_to_and_back_and_takes_over
     follow(&cluster, take_over).await?.ended_with(REVOKED)?;
     cluster.kms().enable()?;
     // The standby remembers the denial, until the home Region has granted access again.
+    cluster.kms().admin().outage(&Region::parse(HOME)?)?;
+    follow(&cluster, take_over).await?.ended_with(REVOKED)?;
+    cluster.kms().admin().restore(&Region::parse(HOME)?)?;
     follow(&cluster, &take_over.replace("--make-new-set", "")).await?.succeeded()?;
 
     cluster.kms().admin().outage(&Region::parse(HOME)?)?;

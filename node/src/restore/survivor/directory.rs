@@ -185,8 +185,10 @@ async fn unseal(keys: &Arc<Keys>, config: &Config) -> Result<Keyring, RestoreErr
     tokio::select! {
         opened = boot::open_keyring(&rotator, config, true) => Ok(opened?.keyring),
         () = refusal => {
-            // While the home Region is silent, the denial of a replica can't be confirmed. The denial is still why the keystore stays sealed.
-            let is_denied = is_denied() || keys.kms_status().regions.iter().any(|region| region.verdict == "denied");
+            // While the home Region is silent, its earlier denial or the denial of a replica is why the keystore stays sealed.
+            let is_denied = is_denied()
+                || keys.access.denial_pending()
+                || keys.kms_status().regions.iter().any(|region| region.verdict == "denied");
             Err(RestoreError::Sealed { reason: keys.member.condition().reason, is_denied })
         }
     }
